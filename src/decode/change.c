@@ -129,7 +129,7 @@ begin_emitting(void)
 static inline void
 mask_and_emit(const TkTuples *tuples, const TkChange *change)
 {
-	TkRowChange row = {tuples->id, tuples->as_snapshot, *change};
+	TkRowChange row = {tuples->id, tuples->as_snapshot, *change, RelationGetRelid(tuples->relation)};
 
 	if (row.change.relation->masked)
 		tk_apply_masks(&row.change);

@@ -204,7 +204,11 @@ static void
 make_deliverable(TkRowChange *row, const List *gaps)
 {
 	static const TkValue unchanged = {.kind = TK_VALUE_UNCHANGED};
+	Size		extras = 0;
+	ListCell   *lc;
 
+	foreach(lc, gaps)
+		extras += ((const Gap *) lfirst(lc))->miss == TK_MISS_NONE ? ((const Gap *) lfirst(lc))->size : 0;
 	for (int i = list_length(gaps) - 1; i >= 0; i--)
 	{
 		Gap		   *gap = (Gap *) list_nth(gaps, i);
@@ -214,8 +218,9 @@ make_deliverable(TkRowChange *row, const List *gaps)
 			continue;
 		if (masked.change.relation->masked)
 			tk_apply_masks(&masked.change);
-		if (tk_try_row(&masked))
+		if (tk_try_row(&masked, extras))
 			return;
+		extras -= gap->size;
 		copy_new_row(&row->change)[gap->column] = unchanged;
 		gap->miss = TK_MISS_UNDELIVERABLE;
 	}
@@ -322,7 +327,7 @@ settle_gaps(const TkTable *table, Relation relation, const List *gaps)
 void
 tk_add_missing_values(const TkTable *table, const TkTuples *tuples, TkChange *change)
 {
-	TkRowChange row = {tuples->id, tuples->as_snapshot, *change};
+	TkRowChange row = {tuples->id, tuples->as_snapshot, *change, RelationGetRelid(tuples->relation)};
 	bool		needed = needs_values(tuples);
 	List	   *gaps;
 
@@ -352,7 +357,7 @@ tk_add_missing_values(const TkTable *table, const TkTuples *tuples, TkChange *ch
 bool
 tk_add_values_by_pointers(const TkTable *table, const TkTuples *tuples, TkChange *change)
 {
-	TkRowChange row = {tuples->id, tuples->as_snapshot, *change};
+	TkRowChange row = {tuples->id, tuples->as_snapshot, *change, RelationGetRelid(tuples->relation)};
 	List	   *gaps = tk_route_of_row(&row) != NULL ? find_gaps(table, NULL, change) : NIL;
 	int			misses = 0;
 	ListCell   *lc;

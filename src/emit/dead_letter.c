@@ -12,6 +12,7 @@
 #include "emit/stop.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
+#include "server/catalog/proposals.h"
 #include "server/runtime/mending.h"
 #include "server/runtime/process.h"
 #include "server/runtime/registry.h"
@@ -110,6 +111,15 @@ tk_make_dead_letter(const TkChangeId *id, TkDeadLetter *letter, TkSpan key, cons
 	return value;
 }
 
+const char *
+tk_propose_cutting(const char *hint, bool may_help)
+{
+	if (!may_help || tk_pipeline->options->cut_large_values)
+		return hint;
+	return psprintf("%s To send such rows without their largest values instead, %s before you resume.", hint,
+					tk_propose_pipeline_options(tk_pipeline->definition, "{\"cut_large_values\": true}"));
+}
+
 void
 tk_handle_refused(const TkSuspect *suspect, const TkTopicRoute *route, const char *key, const TkKafkaError *error)
 {
@@ -117,6 +127,7 @@ tk_handle_refused(const TkSuspect *suspect, const TkTopicRoute *route, const cha
 	TkRefusal  *refusal = &tk_pipeline->entry->refusal;
 	const char *topic = route->to.topic;
 	const char *object = suspect->row != NULL ? suspect->row : psprintf("a record for topic \"%s\", %s", topic, key);
+	bool		is_large_row = suspect->has_columns && error->cause == TK_CAUSE_OVERSIZE;
 	char	   *description = describe_change(id, object, topic);
 	char	   *reason = psprintf("%s: %s", error->cause == TK_CAUSE_OVERSIZE ? "record too large" :
 								  error->cause == TK_CAUSE_AUTHORIZATION ? "not authorized" : "record refused by Kafka",
@@ -132,7 +143,7 @@ tk_handle_refused(const TkSuspect *suspect, const TkTopicRoute *route, const cha
 						  "Have the topic of dead letters take records with and without a key, then CALL kafka.resume().",
 						  psprintf("dead letter refused: %s", reason));
 	if (dead_letters == NULL)
-		tk_stop_at_change(id, description, TK_REFUSED_HINT, reason);
+		tk_stop_at_change(id, description, tk_propose_cutting(TK_REFUSED_HINT, is_large_row), reason);
 
 	/* No record for the topic can be sent, so the topic is remembered beside the record. */
 	if (error->cause == TK_CAUSE_AUTHORIZATION)

@@ -14,6 +14,9 @@
 
 #define TK_REFUSED_HINT "Correct the cause, then CALL kafka.resume()."
 
+/* Adds the option cut_large_values to the hint for a record that is too large, if the option is off and may help. */
+extern const char *tk_propose_cutting(const char *hint, bool may_help);
+
 /* Needs the pool. */
 extern void tk_dead_letter_init(void);
 

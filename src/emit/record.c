@@ -28,10 +28,25 @@
 
 #define MEGABYTE (1024 * 1024)
 
+/* More than a batch and the names of headers add to a record */
+#define FRAMING 2048
+
 static char *
 propose_setting(const char *advice, const char *topic, const char *setting)
 {
 	return psprintf("%s: run %s and then CALL kafka.resume().", advice, tk_propose_topic_setting(topic, setting));
+}
+
+char *
+tk_propose_higher_limits(const TkTopicRoute *route, size_t size)
+{
+	size_t		limit = TYPEALIGN(MEGABYTE, size + FRAMING);
+	char	   *setting = psprintf("max.message.bytes=%zu", Max(limit, route->max_batch));
+
+	return psprintf("Run %s for the topic, and set the option \"message.max.bytes\" of server %s to at least %zu.%s",
+					tk_propose_topic_setting(route->to.topic, setting),
+					quote_identifier(tk_pipeline->definition->server_name), limit,
+					route->max_batch == 0 ? " Pause and resume the pipeline, which can't read the topic's limit." : "");
 }
 
 /* Does a dead letter get this header of its record?  These are short, and tell of the transaction. */
@@ -82,6 +97,7 @@ isolate_suspect(const TkDelivery *delivery, const TkTopicRoute *route, TkSpan ke
 			pg_strftime(time, sizeof(time), "%Y-%m-%d %H:%M:%S UTC", tm);
 		row = psprintf("%s, timestamp %s from column \"%s\"", row, time, delivery->dated_by);
 	}
+	suspect->has_columns = delivery->keyed != NULL;
 	suspect->row = MemoryContextStrdup(tk_pipeline->context, row);
 }
 
@@ -204,6 +220,7 @@ replace_oversized(const TkDelivery *original, const TkRecord *record, bool of_ol
 	TkChange	old_row;
 	TkSpan		key;
 	char		shown[80];
+	const char *hint;
 
 	letter.limit_name = find_exceeded_limit(&delivery, record, &letter);
 	if (letter.limit_name == NULL)
@@ -217,6 +234,11 @@ replace_oversized(const TkDelivery *original, const TkRecord *record, bool of_ol
 	}
 	key = make_readable_key(&delivery, record->key);
 	tk_describe_key(shown, sizeof(shown), tk_span_is_null(key) ? NULL : tk_append_buffer()->data + key.at, key.len);
+	hint = strcmp(letter.limit_name, "max.message.bytes") == 0 ?
+		propose_setting("Raise the topic's limit", delivery.topic,
+						psprintf("max.message.bytes=%zu", TYPEALIGN(MEGABYTE, letter.size))) :
+		psprintf("Raise the option \"%s\" by ALTER SERVER %s" THEN_RESUME, letter.limit_name,
+				 quote_identifier(tk_pipeline->definition->server_name));
 	append_dead_letter(&delivery, record, key, &letter,
 					   psprintf("record too large: topic \"%s\": a record%s (%s) of %zu bytes "
 								"is larger than %s (%zu), at " TK_LSN "%s",
@@ -225,11 +247,7 @@ replace_oversized(const TkDelivery *original, const TkRecord *record, bool of_ol
 								shown, letter.size, letter.limit_name, letter.limit,
 								LSN_FORMAT_ARGS((XLogRecPtr) delivery.lsn),
 								delivery.keyed != NULL ? name_largest_column(delivery.keyed) : ""),
-					   strcmp(letter.limit_name, "max.message.bytes") == 0 ?
-					   propose_setting("Raise the topic's limit", delivery.topic,
-									   psprintf("max.message.bytes=%zu", TYPEALIGN(MEGABYTE, letter.size))) :
-					   psprintf("Raise the option \"%s\" by ALTER SERVER %s" THEN_RESUME, letter.limit_name,
-								quote_identifier(tk_pipeline->definition->server_name)));
+					   tk_propose_cutting(hint, delivery.keyed != NULL && 2 * record->key.len < letter.limit));
 	return true;
 }
 
@@ -243,15 +261,33 @@ may_be_oversized(const TkDelivery *delivery, const TkRecord *record)
 	return bytes >= delivery->route->easy;
 }
 
-/* Where only the broker knows the limit, its refusal of an earlier record stands for it: see worker/refusal.c. */
+/*
+ * Where only the broker knows the limit, its refusal of an earlier record stands for it: see worker/refusal.c.  That
+ * may have been in another topic, so it doesn't count for a record that fits even if compression makes it larger.
+ */
 bool
 tk_is_oversized(const TkDelivery *delivery, const TkRecord *record)
 {
 	size_t		refused = tk_pipeline->entry->refusal.oversize;
+	size_t		size = record->key.len + record->value.len;
 	TkDeadLetter letter;
 
 	return (may_be_oversized(delivery, record) && find_exceeded_limit(delivery, record, &letter) != NULL) ||
-		(refused > 0 && tk_batch_limit(delivery->route) == 0 && record->key.len + record->value.len >= refused);
+		(refused > 0 && tk_batch_limit(delivery->route) == 0 && size >= refused &&
+		 size + size / 64 + tk_headers_size + FRAMING > delivery->route->max_batch);
+}
+
+bool
+tk_stays_oversized(TkTopicRoute *route, const TkRecord *record, size_t saved)
+{
+	TkDelivery	delivery = {.route = route};
+	TkRecord	smaller;
+
+	if (saved == 0)
+		return tk_is_oversized(&delivery, record);
+	smaller = *record;
+	smaller.value.len -= Min(saved, smaller.value.len);
+	return tk_is_oversized(&delivery, &smaller);
 }
 
 TkObstacle

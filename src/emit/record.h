@@ -49,6 +49,12 @@ extern TkObstacle tk_topic_obstacle(const TkTopicRoute *route, const char *probl
 /* Does the record exceed a limit that is known?  The delivery needs its route. */
 extern bool tk_is_oversized(const TkDelivery *delivery, const TkRecord *record);
 
+/* Would the record of a row do so even if its value lost so many bytes? */
+extern bool tk_stays_oversized(TkTopicRoute *route, const TkRecord *record, size_t saved);
+
+/* Returns a sentence with the steps after which the topic gets records of this size. */
+extern char *tk_propose_higher_limits(const TkTopicRoute *route, size_t size);
+
 /* Returns why one of the n > 0 records of a change can't be sent, in UTF-8; NULL: all can. */
 extern const char *tk_find_undeliverable(const TkDelivery *delivery, const TkRecord *records, int n);
 

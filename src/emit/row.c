@@ -10,6 +10,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "emit/cut.h"
 #include "emit/dead_letter.h"
 #include "emit/encoding.h"
 #include "emit/outbox.h"
@@ -184,9 +185,9 @@ warn_of_nulled_value(const TkChange *change)
 		tk_warn_of_nulled(change->relation, column);
 }
 
-/* Returns the number of records. */
+/* Returns the number of records.  is_sendable: find_trouble() has found none. */
 static inline int
-encode_row(const TkRowChange *row, TkRecord *records)
+encode_row(const TkRowChange *row, TkRecord *records, bool is_sendable)
 {
 	TkRelation *relation = row->change.relation;
 	TkTransaction *transaction = tk_emitted;
@@ -199,6 +200,10 @@ encode_row(const TkRowChange *row, TkRecord *records)
 
 	transaction->copied |= row->as_snapshot;
 	n = tk_pipeline->options->envelope->encode(tk_encode_options, relation->plan, transaction, &row->change, buffer, records);
+	if (unlikely(tk_pipeline->options->cut_large_values) && is_sendable && !buffer->failed &&
+		row->change.operation != TK_TRUNCATE)
+		tk_cut_large_values(&row->id, &row->change, row->leaf, records, n, begin,
+							transaction->total_order - total_order);
 	transaction->copied = copied;
 	if (unlikely(buffer->failed))
 	{
@@ -275,7 +280,7 @@ emit_mended(const TkRowChange *row)
 
 	if (!begin_mended(&delivery, row))
 		return;
-	deliver_mended(&delivery, records, encode_row(row, records), begin);
+	deliver_mended(&delivery, records, encode_row(row, records, true), begin);
 	warn_of_nulled_value(&row->change);
 }
 
@@ -362,7 +367,7 @@ pass_sent_row(const TkRowChange *row, bool may_lack_records)
 	}
 	may_lack_records = may_lack_records && find_trouble(row).reason == NULL;
 	tk_begin_counting(relation);
-	n = encode_row(row, records);
+	n = encode_row(row, records, may_lack_records);
 	tk_end_counting(relation);
 	sent = may_lack_records ? tk_count_sent_records(&row->change, tk_append_buffer(), records, n) : n;
 	if (sent == n)
@@ -461,7 +466,7 @@ tk_emit_row(const TkRowChange *row)
 	delivery.route = relation->route;
 
 	tk_begin_event(relation);
-	n = encode_row(row, records);
+	n = encode_row(row, records, trouble.reason == NULL);
 	warn_of_nulled_value(&row->change);
 	(void) tk_deliver(&delivery, records, n);
 	tk_end_event(relation);

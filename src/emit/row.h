@@ -17,6 +17,7 @@ typedef struct TkRowChange
 	TkChangeId	id;
 	bool		as_snapshot;	/* the stream sends this row in place of the snapshot, with op "r" */
 	TkChange	change;
+	Oid			leaf;			/* the table or partition that has the row */
 } TkRowChange;
 
 /* Finds the name of a new description's topic, and has the encoder plan its rows.  The plan lasts as long as "context". */

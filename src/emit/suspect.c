@@ -56,6 +56,7 @@ tk_isolate_suspect(const TkChangeId *id, const TkTopicRoute *route, bool is_lett
 	next = (next + 1) % SUSPECTS_MAX;
 	suspects[next].id = *id;
 	suspects[next].is_letter = is_letter;
+	suspects[next].has_columns = false;
 	suspects[next].size_with_extras = !is_letter && has_extras(id) ? with_extras.size_with_extras : 0;
 	if (suspects[next].row != NULL)
 		pfree(suspects[next].row);

@@ -17,7 +17,8 @@ typedef struct TkSuspect
 {
 	TkChangeId	id;
 	bool		is_letter;		/* the record is the change's dead letter */
-	size_t		size_with_extras;	/* of a record that could do without some TOASTed values; else 0 */
+	bool		has_columns;	/* it is the change of a table that is no outbox */
+	size_t		size_with_extras;	/* of a record that could do without some large values; else 0 */
 	char	   *row;			/* its table and key, for messages; NULL: the record is of no table */
 } TkSuspect;
 

@@ -409,6 +409,19 @@ ask_limits(TkTopicRoute **asked, int n)
 	}
 }
 
+void
+tk_look_for_higher_limit(TkTopicRoute *route)
+{
+	TkTopicRoute copy = *route; /* without an answer the route must keep what it knows */
+	TkTopicRoute *asked = &copy;
+
+	if (route->max_batch > 0 && route->max_batch < client_limits.record + MARGIN)
+		ask_limits(&asked, 1);
+	if (copy.max_batch > route->max_batch)
+		tk_pipeline->entry->refusal.oversize = 0;
+	route->max_batch = Max(route->max_batch, copy.max_batch);
+}
+
 /* Are the producers' batches too large for the topic?  Then notes how large they may be, for the next start. */
 static bool
 batches_too_large(const TkTopicRoute *route)

@@ -64,6 +64,9 @@ extern const TkClientLimits *const tk_client_limits;
 /* Returns how large a batch of the topic may be; 0: that is not known, or only the broker can tell. */
 extern size_t tk_batch_limit(const TkTopicRoute *route);
 
+/* Asks Kafka whether the topic's limit was raised, if that would let larger records pass. */
+extern void tk_look_for_higher_limit(TkTopicRoute *route);
+
 /* Returns the command of Kafka's tools that gives a topic a setting, such as "cleanup.policy=compact". */
 extern char *tk_propose_topic_setting(const char *topic, const char *setting);
 

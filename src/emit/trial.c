@@ -47,20 +47,13 @@ tk_route_of_row(const TkRowChange *row)
 	return relation->route;
 }
 
-static bool
-is_too_large(TkTopicRoute *route, const TkRecord *record)
-{
-	TkDelivery	delivery = {.route = route,.more_headers_size = NUMBERS_ROOM};
-
-	return tk_is_oversized(&delivery, record);
-}
-
 bool
-tk_try_row(const TkRowChange *row)
+tk_try_row(const TkRowChange *row, size_t extras)
 {
 	const TkEncoder *encoder = tk_pipeline->options->envelope;
 	TkRelation	relation = *row->change.relation;	/* the encoder counts events in it and in the transaction */
 	TkTransaction transaction = *tk_emitted;
+	TkDelivery	delivery = {.route = relation.route,.more_headers_size = NUMBERS_ROOM};
 	TkChange	change = row->change;
 	TkBuffer   *buffer = tk_append_buffer();
 	size_t		begin = buffer->len;
@@ -72,7 +65,9 @@ tk_try_row(const TkRowChange *row)
 	change.relation = &relation;
 	n = encoder->encode(tk_encode_options, relation.plan, &transaction, &change, buffer, records);
 	last = &records[n - 1];
-	passes = !buffer->failed && !is_too_large(relation.route, last);
+	passes = !buffer->failed && !tk_is_oversized(&delivery, last);
+	if (!passes && !buffer->failed && tk_pipeline->options->cut_large_values)
+		passes = tk_stays_oversized(relation.route, last, extras);
 	tk_buffer_take_back(buffer, begin);
 	tk_note_extras(&row->id, passes ? last->key.len + last->value.len : 0);
 	return passes;

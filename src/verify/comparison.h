@@ -55,6 +55,7 @@ typedef enum TkFinding
 typedef struct TkFindings
 {
 	int64		keys[TK_FINDINGS];
+	int64		cut;			/* different rows whose records have a cut value */
 	int64		not_ours;		/* stale keys that may be another table's or server's */
 	int64		earlier_keys;	/* stale keys that auto_repair must keep (earlier_keys.c) */
 	bool		protects_former;	/* auto_repair must also keep all former keys (tenants.c) */

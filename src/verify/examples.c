@@ -50,7 +50,11 @@ void
 tk_note_finding(TkComparison *c, TkFinding finding, const TkItem *row, const TkItem *record)
 {
 	static TkBuffer out;
+	bool		is_cut = false;
 
+	for (int i = 0; finding == TK_FOUND_DIFFERENT && i < record->ncolumns; i++)
+		is_cut |= record->columns[i] == TK_DIGEST_CUT;
+	c->found.cut += is_cut;
 	if (++c->found.keys[finding] > EXAMPLES_OF_A_KIND)
 		return;
 	tk_buffer_reset(&out, 0);

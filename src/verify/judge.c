@@ -218,7 +218,7 @@ has_all_values(const TkItem *record)
 {
 	for (int i = 0; i < record->ncolumns; i++)
 	{
-		if ((record->columns[i] & TK_DIGEST_UNKNOWN) != 0)
+		if ((record->columns[i] & TK_DIGEST_UNKNOWN) != 0 || record->columns[i] == TK_DIGEST_CUT)
 			return false;
 	}
 	return record->kind == TK_ITEM_RECORD && (record->flags & (TK_ITEM_OTHER_SOURCE | TK_ITEM_OTHER_SHAPE)) == 0;

@@ -58,9 +58,9 @@ explain_differences(const TkComparison *c)
 {
 	const int64 *keys = c->found.keys;
 
-	if (c->request->repair && tk_count_lacking_rows(c) > 0 && c->unknown_schemas > 0)
+	if (c->request->repair && tk_count_lacking_rows(c) > c->found.cut && c->unknown_schemas > 0)
 		return "some rows could not be sent: the schema registry may not take their schema, or they were locked";
-	if (c->request->repair && tk_count_lacking_rows(c) > 0)
+	if (c->request->repair && tk_count_lacking_rows(c) > c->found.cut)
 		return "some rows could not be sent: they were locked or kept changing, or their records can't be made or delivered";
 	if (keys[TK_FOUND_STALE] > 0 && c->lacks_rows)
 		return "stale keys stay, because a child may have their rows";
@@ -105,6 +105,9 @@ explain_result(const TkComparison *c)
 		return c->no_verdict;
 	initStringInfo(&reasons);
 	add_reason(&reasons, explain_differences(c));
+	if (c->found.cut > 0)
+		add_reason(&reasons, psprintf(INT64_FORMAT " rows lack values that the option cut_large_values has cut; a "
+									  "repair sends them once the size limits are raised", c->found.cut));
 	if (c->unknown_schemas > 0)
 		add_reason(&reasons, psprintf(INT64_FORMAT " records have ids that the schema registry does not know, so "
 									  "consumers must skip them; a new topic has none", c->unknown_schemas));

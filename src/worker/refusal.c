@@ -19,6 +19,7 @@
  *
  * A record that is too large with the TOASTed values that the option "toast" has added is sent again without them.  Its size
  * is remembered as a limit for such values (emit/trial.c), so each refusal lowers that limit.
+ * The option cut_large_values uses the same limit (emit/cut.c).
  */
 #include "postgres.h"
 
@@ -69,11 +70,12 @@ tk_judge_refused(const void *change, const TkDestination *to, const char *key, s
 {
 	const TkTopicRoute *route = (const TkTopicRoute *) to;	/* its first field */
 	const TkSuspect *suspect = (const TkSuspect *) change;
+	size_t		known = tk_pipeline->entry->refusal.oversize;
 	char		shown[80];
 
 	if (tk_kafka_verdict(error->code) != TK_REFUSES_RECORD && !(is_denied_topic(error) && route->chosen_by_data))
 		return;
-	if (error->cause == TK_CAUSE_OVERSIZE && suspect->size_with_extras > 0)
+	if (error->cause == TK_CAUSE_OVERSIZE && suspect->size_with_extras > 0 && suspect->size_with_extras != known)
 	{
 		tk_pipeline->entry->refusal.oversize = suspect->size_with_extras;
 		tk_restart("topic \"%s\" has refused a record of %zu bytes, which can do without some TOASTed values", to->topic,

@@ -219,10 +219,14 @@ tk_row_plan_init(TkRowPlan *plan, const TkEncodeOptions *options, const TkRelati
 		tk_plan_key_tag(plan, relation);
 	for (i = 0; i < relation->ncolumns; i++)
 	{
-		if (plan->columns[i].sent)
-			tk_plan_column(plan, &renamed.columns[i], &plan->columns[i]);
+		TkColumnPlan *column = &plan->columns[i];
+		bool		has_placeholder = !omit || (column->schema != NULL && !column->schema->optional);
+
+		if (column->sent)
+			tk_plan_column(plan, &renamed.columns[i], column);
+		column->cut_len = has_placeholder ? (uint32_t) column->placeholder.len : 0;
 		if (omit)
-			plan->columns[i].placeholder.len = 0;
+			column->placeholder.len = 0;
 	}
 	if (relation->renames.n > 0)
 		tk_check_field_names(plan, relation, NULL, 0);
@@ -267,6 +271,22 @@ tk_row_plan_free(void *plan)
 	free(plan);
 }
 
+/* A cut value is an unknown one with a mark, so known values need no further test. */
+static const char cut_mark;
+const TkValue tk_cut_value = {.kind = TK_VALUE_UNCHANGED,.data = &cut_mark};
+
+static inline bool
+is_cut(const TkValue *value)
+{
+	return value->kind == TK_VALUE_UNCHANGED && value->data == &cut_mark;
+}
+
+static TkPiece
+get_cut_piece(const TkColumnPlan *column)
+{
+	return column->cut_len > 0 ? (TkPiece) {column->placeholder.at, column->cut_len} : column->unknown;
+}
+
 /* Returns a column's value in the old tuple, or NULL if the WAL doesn't have it. */
 static inline const TkValue *
 find_old_value(const TkChange *change, int column)
@@ -285,9 +305,9 @@ find_old_value(const TkChange *change, int column)
 static inline const TkValue *
 find_new_value(const TkChange *change, int column)
 {
-	if (change->new[column].kind != TK_VALUE_UNCHANGED)
+	if (__builtin_expect(change->new[column].kind != TK_VALUE_UNCHANGED, 1))
 		return &change->new[column];
-	return find_old_value(change, column);
+	return is_cut(&change->new[column]) ? NULL : find_old_value(change, column);
 }
 
 const TkValue *
@@ -360,6 +380,11 @@ append_key_column(const TkRowPlan *plan, const TkColumnPlan *column, const TkCha
 static bool
 append_unknown(const TkRowPlan *plan, const TkColumnPlan *column, const TkChange *change, int number, TkBuffer *out)
 {
+	if (is_cut(&change->new[number]))
+	{
+		tk_append_piece(out, plan, get_cut_piece(column));
+		return false;
+	}
 	if (column->placeholder.len > 0)
 	{
 		tk_append_piece(out, plan, column->placeholder);
@@ -548,7 +573,8 @@ tk_append_old_columns(const TkRowPlan *plan, const TkChange *change, TkBuffer *o
 		if (column->sent && value != NULL)
 			append_column(plan, column, change, i, value, out);
 		else if (column->sent)
-			tk_append_piece(out, plan, column->unlogged);
+			tk_append_piece(out, plan, change->old_kind != 0 && is_cut(&change->old[i]) ? get_cut_piece(column) :
+							column->unlogged);
 	}
 }
 
@@ -655,6 +681,19 @@ tk_add_row_headers(const TkRowPlan *plan, const TkChange *change, int unknown, T
 			append_name(out, start, relation->columns[plan->json[i]].name);
 	}
 	add_names(out, start, "pg.json_null", record);
+}
+
+void
+tk_add_cut_header(const TkRelation *relation, const TkValue *row, const char *header, TkBuffer *out, TkRecord *record)
+{
+	size_t		start = out->len;
+
+	for (int i = 0; i < relation->ncolumns; i++)
+	{
+		if (is_cut(&row[i]))
+			append_name(out, start, relation->columns[i].name);
+	}
+	add_names(out, start, header, record);
 }
 
 void

@@ -26,6 +26,7 @@ typedef struct TkPiece
 typedef struct TkColumnPlan
 {
 	bool		sent;			/* false: no record has the column, because Debezium can't convert its type */
+	uint32_t	cut_len;		/* of the placeholder for tk_cut_value, also with "omit"; 0: it gets "unknown" */
 	const TkSchema *schema;		/* NULL if the format is JSON without schemas */
 	bool		required;		/* NULL has no form, so there must be a value */
 	bool		refuses_null;	/* NULL may have a form, but the schema promises a value */
@@ -233,7 +234,7 @@ extern void tk_append_old_row(const TkRowPlan *plan, const TkChange *change, TkB
 /*
  * Appends the new tuple.  A value that the new tuple doesn't have is taken from
  * the old one.  If that doesn't have it either, it is unknown.  Returns the
- * number of unknown values without a placeholder.
+ * number of unknown values without a placeholder, and of cut ones.
  */
 extern int	tk_append_new_row(const TkRowPlan *plan, const TkChange *change, TkBuffer *out);
 
@@ -256,6 +257,13 @@ extern TkSpan tk_end_value(const TkRowPlan *plan, TkBuffer *out, size_t start);
  */
 extern void tk_add_row_headers(const TkRowPlan *plan, const TkChange *change, int unknown, TkBuffer *out,
 							   TkRecord *record);
+
+/* Stands for a value that emit/cut.c has taken out of a row. */
+extern const TkValue tk_cut_value;
+
+/* Adds a header that names the columns with such values, if the row has any. */
+extern void tk_add_cut_header(const TkRelation *relation, const TkValue *row, const char *header, TkBuffer *out,
+							  TkRecord *record);
 
 /* Counts one event of the transaction, and of the relation within the transaction. */
 extern void tk_count_event(TkTransaction *transaction, TkRelation *relation);

@@ -70,6 +70,8 @@ tk_note_raw_header(TkRawRecord *record, const char *name, TkBytes value)
 		record->unavailable = value;
 	else if (strcmp(name, "json_null") == 0)
 		record->json_null = value;
+	else if (strcmp(name, "cut") == 0)
+		record->cut = value;
 }
 
 static bool
@@ -571,7 +573,7 @@ apply_header(TkRecordReader *reader, TkBytes header, uint64_t digest)
 		if (name.escapes)
 			tk_unescape_string(&name, &d->text);
 		if (tk_find_digest_field(&reader->columns, name, false, &next) != NULL &&
-			(digest == TK_DIGEST_UNKNOWN || reader->digests[next - 1] == TK_DIGEST_NULL))
+			(digest == TK_DIGEST_UNKNOWN || digest == TK_DIGEST_CUT || reader->digests[next - 1] == TK_DIGEST_NULL))
 			reader->digests[next - 1] = digest;
 	}
 	return tk_scan_end(&d->json);
@@ -718,7 +720,8 @@ tk_digest_row(TkRecordReader *reader, const TkRawRecord *record, TkRowDigest *di
 	if (kind != TK_RECORD_ROW)
 		return kind;
 	if (!apply_header(reader, record->json_null, finish_digest(tk_combine_digests(~reader->digester.seed, 0))) ||
-		!apply_header(reader, record->unavailable, TK_DIGEST_UNKNOWN))
+		!apply_header(reader, record->unavailable, TK_DIGEST_UNKNOWN) ||
+		!apply_header(reader, record->cut, TK_DIGEST_CUT))
 		return TK_RECORD_DAMAGED;
 	digest->columns = reader->digests;
 	return TK_RECORD_ROW;

@@ -27,6 +27,7 @@ typedef struct TkRawRecord
 	TkBytes		source;			/* pg.source */
 	TkBytes		unavailable;	/* pg.unavailable */
 	TkBytes		json_null;		/* pg.json_null */
+	TkBytes		cut;			/* pg.cut */
 } TkRawRecord;
 
 /* Stores a header in the record if it is one of these. */
@@ -100,6 +101,9 @@ typedef enum TkRecordKind
 
 /* This bit of a digest is set if the record has a placeholder there, or says that it lacks the value. */
 #define TK_DIGEST_UNKNOWN	UINT64_C(1)
+
+/* The digest of a value that the option cut_large_values has taken out.  No earlier record can supply it. */
+#define TK_DIGEST_CUT		UINT64_C(2)
 
 /* All pointers are valid until the reader's next call, and as long as the record's bytes. */
 typedef struct TkRowDigest

@@ -110,6 +110,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"watermark_interval", OPTION_DURATION, PIPELINE(watermark_interval), 0, RANGE(10, INT_MAX)},
 	{"undeliverable", OPTION_WORD, PIPELINE(undeliverable), TK_UNDELIVERABLE_DEFAULT, UNDELIVERABLE},
 	{"oversize", OPTION_WORD, PIPELINE(oversize), TK_UNDELIVERABLE_DEFAULT, UNDELIVERABLE},
+	{"cut_large_values", OPTION_BOOL, PIPELINE(cut_large_values), false},
 	{"standby_confirms", OPTION_INT, PIPELINE(standby_confirms), 0, RANGE(0, 100)},
 	{"snapshot", OPTION_WORD, PIPELINE(snapshot), false, {{"initial", true}, {"none", false}}},
 	{"snapshot_metadata", OPTION_BOOL, PIPELINE(snapshot_metadata), false},

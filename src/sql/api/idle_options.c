@@ -409,6 +409,7 @@ static const IdleRule pipeline_rules[] = {
 	{"resend_shared_keys", NO_OLD_ROWS},
 	{"resync_after_rewrite", ONLY_OUTBOXES},
 	{"oversize", NO_EFFECT("the option undeliverable is set"),.applies = has_undeliverable},
+	{"cut_large_values", ONLY_OUTBOXES},
 	{"envelope", ONLY_OUTBOXES},
 	{"deletes", NO_OLD_ROWS},
 	{"tombstones", NO_EFFECT("deletes have no record of their own that a tombstone could follow"),

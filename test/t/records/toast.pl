@@ -335,6 +335,13 @@ like(
 	warnings_of('to_large'),
 	qr/^huge: .*"more", because the record would be too large.*\nlimited: .*"more"/,
 	'... and is a warning');
+query($node, q(SELECT kafka.alter_pipeline('to_large', '{"cut_large_values": true}')));
+settle($node, 'to_large');
+query($node, q(UPDATE huge SET more = repeat('n', 2000000)));
+all_sent($node, 'to_large');
+is(rows_of('to_large.public.huge', 'body', 'more'),
+	'u 1 a5000 ?, u 1 a5000 ?', 'cut_large_values cuts a new value, and keeps a smaller one that was fetched');
+is((consume('to_large.public.huge'))[1]{headers}{'pg.cut'}, '["more"]', '... and names its column');
 drop_pipelines('to_large');
 
 # With compression only the broker can tell.

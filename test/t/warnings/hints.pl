@@ -25,6 +25,7 @@ my %covered;
 # These need another server or extension, so the test that has one follows their hints.
 my %elsewhere = (upgraded => 'upgrade/pg_upgrade.pl', compressed_chunks => 'neighbours/timescaledb.pl',
 	metadata_lost => 'formats/lost_schemas.pl', topic_expires => 'brokers/changed_settings.pl',
+	old_value_cut => 'records/cut_values.pl',
 	map { ($_ => 'security/column_rules.pl') } qw(kept_hidden rule_lost sent_otherwise));
 
 my ($pipeline, %in);    # the pipeline in work, and its database
