@@ -25,6 +25,7 @@
 ##   make chaos              faults in random order for half an hour; "make check-all" has a few
 ##   make scenarios          10,000 random schemas and migrations, without and with auto_repair (test/generator/README)
 ##   make relayed-scenarios  2,000 of them in a source that has both a pipeline and a relay, whose records must agree
+##   make night              a relay under load for 90 minutes (TK_MINUTES), whose memory and disk must level off
 ##   make operated-relay     a relay under load takes over from Debezium, and meets restarts, migrations, a new password
 ##                           and a failover (with micromamba); TK_ROWS sets the size of its large table (a million)
 ##   make bounds             the test of large and many at full size (15 minutes, 10 GB of disk); smaller in "make
@@ -80,7 +81,7 @@ ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
 OWN_GOALS = check check-all times quick lint cassert updates stored-records demo deb dist bench bounds matrix \
 	packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs simulate \
 	indent indent-check bench-short peers figures connectors frameworks applications neighbours citus container \
-	demo-relay old-libcurl relayed-scenarios operated-relay schema help $(ONE_TEST)
+	demo-relay old-libcurl relayed-scenarios operated-relay night schema help $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
 .PHONY: $(MAKECMDGOALS)
@@ -203,6 +204,9 @@ scenarios:
 relayed-scenarios:
 	@TK_SEEDS=$(or $(TK_SEEDS),2000) TK_SERVERS=$(or $(TK_SERVERS),3) TK_TEST_LIMIT=7200 \
 		test/check tap managed/relayed_scenarios.pl
+
+night:
+	@TK_MINUTES=$(or $(TK_MINUTES),90) TK_TEST_LIMIT=86400 test/check tap managed/relay_night.pl
 
 operated-relay:
 	@test/operate
