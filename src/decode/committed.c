@@ -52,7 +52,9 @@ note_commit(TransactionId xid)
 	group->bits |= 1U << xid % GROUP_XIDS;
 }
 
-/* The source's positions can go back later, as after a restore, so for a connector the relay's own position counts too. */
+/*
+ * The source's positions can go back later, as after a restore, so for a connector the relay's own position counts too.
+ */
 XLogRecPtr
 tk_find_sent_position(XLogRecPtr commit)
 {

@@ -292,7 +292,8 @@ tk_adopt_relay(const TkRelay *relay)
 	follow_catalog(creator, relay);
 	(void) tk_relay_query("SELECT kafka.relay_adopt($1::jsonb, $2::jsonb, $3::pg_lsn, $4::pg_lsn, $5 || '.' || $6, $7)",
 						  TK_ARGS(tk_text_at(lost, 0, 1), tk_text_at(shapes, 0, 0),
-								  psprintf(TK_LSN, LSN_FORMAT_ARGS(start)), psprintf(TK_LSN, LSN_FORMAT_ARGS(described)),
+								  psprintf(TK_LSN, LSN_FORMAT_ARGS(start)),
+								  psprintf(TK_LSN, LSN_FORMAT_ARGS(described)),
 								  tk_text_at(system, 0, 0), timelines.present, timelines.file));
 	begin_stream_at(relay, start);
 }

@@ -393,7 +393,8 @@ tell_of_heirs(const char *name)
 
 	ereport(NOTICE,
 			(errmsg("relay \"%s\" has adopted the slot of the lost relay", name),
-			 heirs != NULL ? errhint("It waits until you create these pipelines with their former options: %s", heirs) : 0));
+			 heirs != NULL ? errhint("It waits until you create these pipelines with their former options: %s", heirs) :
+			 0));
 }
 
 /* The supervisor runs from the start, so that it can clean up if this session is ended. */

@@ -133,9 +133,12 @@ tk_ask_for_notes(int64 since_us)
 	TkNotesState result;
 
 	if (entry == NULL)
-		return TK_NOTES_PENDING;
-	result = entry->state.is_replaced ? TK_NOTES_OF_SUCCESSOR :
-		entry->state.noted_us >= since_us ? TK_NOTES_WRITTEN : TK_NOTES_PENDING;
+		return TK_NOTES_UNKNOWN;
+	if (entry->state.answered_us == 0 && entry->state.trouble.reason[0] == '\0')
+		result = TK_NOTES_UNKNOWN;
+	else
+		result = entry->state.is_replaced ? TK_NOTES_OF_SUCCESSOR :
+			entry->state.noted_us >= since_us ? TK_NOTES_WRITTEN : TK_NOTES_PENDING;
 	if (entry->state.notes_wanted_us < since_us)
 	{
 		entry->state.notes_wanted_us = since_us;

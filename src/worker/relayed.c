@@ -24,7 +24,7 @@
 #define IDLE_COMMIT_US INT64CONST(1500000)
 
 /* After this time a pipeline sends its backlog although the source doesn't answer. */
-#define NOTES_PATIENCE_MS 15000
+#define NOTES_PATIENCE_MS 10000
 #define POLL_MS 20
 
 /* The watermarks of an idle pipeline have later positions than its progress record. */
@@ -62,8 +62,8 @@ await_notes(void)
 	int64		give_up = tk_deadline_in(NOTES_PATIENCE_MS);
 	TkNotesState state;
 
-	while ((state = tk_relay_notes_hook(since_us)) == TK_NOTES_PENDING &&
-		   (relayed->inherits || (relayed->confirms && tk_ms_until(give_up) > 0)))
+	while ((state = tk_relay_notes_hook(since_us)) <= TK_NOTES_PENDING &&
+		   (relayed->inherits || ((relayed->confirms || state == TK_NOTES_UNKNOWN) && tk_ms_until(give_up) > 0)))
 		pause_briefly(POLL_MS);
 	if (state == TK_NOTES_OF_SUCCESSOR)
 		tk_stop_sticky(TK_STATE_FENCED, "Shut this server down, because the other relay continues the pipeline.",
@@ -146,7 +146,8 @@ tk_commit_idle_position(void)
 {
 	const TkRelayed *relayed = tk_pipeline->relayed;
 
-	if (relayed == NULL || !relayed->confirms || !tk_is_idle() || relayed->commit_end <= tk_current_checkpoint->end_lsn ||
+	if (relayed == NULL || !relayed->confirms || !tk_is_idle() ||
+		relayed->commit_end <= tk_current_checkpoint->end_lsn ||
 		tk_now_us() - tk_closing->last_triggered_us < IDLE_COMMIT_US)
 		return;
 	tk_open_checkpoint(GetCurrentTimestamp() - SetEpochTimestamp());

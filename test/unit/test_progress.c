@@ -73,6 +73,12 @@ a_copy_makes_another_version(void)
 	CHECK_BYTES(text, 12, "{\"version\":2", 12);
 	CHECK_STR(strstr(text, ",\"start\""), ",\"start\":false,\"snapshot\":{\"number\":7,\"block\":1600}}");
 	CHECK_INT(len, strlen(text));
+
+	p.source_lsn = 0x1A;
+	p.highest_lsn = UINT64_C(0x20000001B);
+	(void) tk_progress_format(&p, text, sizeof(text));
+	CHECK_BYTES(text, 12, "{\"version\":3", 12);
+	CHECK_STR(strstr(text, "1600"), "1600},\"source_lsn\":\"0/1A\",\"highest_lsn\":\"2/1B\"}");
 }
 
 static void
@@ -98,6 +104,7 @@ check_round_trip(const TkProgress *p)
 	CHECK(q.start == p->start);
 	CHECK_INT(q.snapshot_number, p->snapshot_number);
 	CHECK_INT(q.snapshot_block, p->snapshot_block);
+	CHECK(q.source_lsn == p->source_lsn && q.highest_lsn == p->highest_lsn);
 }
 
 static void
@@ -121,6 +128,7 @@ what_is_written_is_read_back(void)
 	p.pool_size = TK_POOL_MAX;
 	p.snapshot_number = INT64_MAX;
 	p.snapshot_block = INT64_MAX;
+	p.source_lsn = p.highest_lsn = UINT64_MAX;
 	memset(p.prefix, '-', TK_PREFIX_MAX);
 	p.prefix[TK_PREFIX_MAX] = '\0';
 	check_round_trip(&p);

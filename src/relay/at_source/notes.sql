@@ -16,7 +16,8 @@ BEGIN
 	DELETE FROM kafka_relay_NAME.message
 	WHERE (body ->> 'until')::pg_lsn
 		<= (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = 'kafka_relay_NAME');
-	DELETE FROM kafka_relay_NAME.message USING jsonb_array_elements(notes) n WHERE body ? 'until' AND body -> 'note' = n;
+	DELETE FROM kafka_relay_NAME.message USING jsonb_array_elements(notes) n WHERE body ? 'until'
+		AND body -> 'note' = n;
 	UPDATE kafka_relay_NAME.message SET body = body || jsonb_build_object('until', pg_current_wal_lsn())
 	WHERE NOT body ? 'until' AND NOT EXISTS (SELECT FROM jsonb_array_elements(notes) n WHERE body -> 'note' = n);
 	INSERT INTO kafka_relay_NAME.message

@@ -210,7 +210,8 @@ BEGIN
 	PERFORM kafka_relay_NAME.let_read(t) FROM kafka_relay_NAME.list_published() t;
 	FOR entry IN
 		SELECT oid FROM pg_proc WHERE pronamespace = 'kafka_relay_NAME'::regnamespace
-			AND proname IN ('adopt', 'beat', 'claim', 'keep_notes', 'lend_reader', 'release', 'repeat', 'unpublish_unmatched')
+			AND proname IN ('adopt', 'beat', 'claim', 'keep_notes', 'lend_reader', 'release', 'repeat',
+				'unpublish_unmatched')
 	LOOP
 		EXECUTE format('ALTER FUNCTION %1$s OWNER TO %2$s; ALTER FUNCTION %1$s SECURITY DEFINER; '
 			'REVOKE ALL ON FUNCTION %1$s FROM PUBLIC', entry, administrator);

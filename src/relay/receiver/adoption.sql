@@ -6,7 +6,8 @@
 CREATE FUNCTION kafka.relay_find_trusted(history text, timelines text, wal_end pg_lsn) RETURNS pg_lsn
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT least(wal_end, min(CASE WHEN split_part(lost, '.', 1) <> split_part(history, '.', 1) THEN '0/0'
-		ELSE coalesce(substring(timelines FROM '(?n)^' || split_part(lost, '.', 2) || E'\\t(\\S+)'), '0/0') END::pg_lsn))
+		ELSE coalesce(substring(timelines FROM '(?n)^' || split_part(lost, '.', 2) || E'\\t(\\S+)'),
+			'0/0') END::pg_lsn))
 	FROM kafka.relay_lost_note, jsonb_extract_path_text(note, 'history') lost WHERE lost <> history
 $$;
 COMMENT ON FUNCTION kafka.relay_find_trusted(text, text, pg_lsn) IS 'internal: where a failover has left a history';
@@ -28,7 +29,8 @@ BEGIN
 			HINT = 'Give that pipeline all masks and filters, also for the columns that were renamed.';
 	END IF;
 	UPDATE kafka.relay SET heartbeat = jsonb_build_object('proven', history), adoption = jsonb_build_object(
-		'confirmed', confirmed, 'described', described, 'trusted', kafka.relay_find_trusted(history, timelines, described));
+		'confirmed', confirmed, 'described', described, 'trusted',
+			kafka.relay_find_trusted(history, timelines, described));
 	UPDATE kafka.relay_table
 	SET adopted_shape = shapes -> source_oid::text, is_supplied = true, is_switching = is_stored, is_empty = false,
 		has_unseen_rows = true;
@@ -80,12 +82,13 @@ BEGIN
 	END IF;
 	RETURN kafka.relay_list_hidden(t."table") = '{}' AND NOT EXISTS (
 		SELECT FROM kafka.relay_lost_note WHERE note ? 'hidden'
-			AND note -> 'oid' IN (SELECT note -> 'root' FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
+			AND note -> 'oid' IN (
+				SELECT note -> 'root' FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
 END $$;
 COMMENT ON FUNCTION kafka.relay_fits_backlog(jsonb) IS 'internal: whether old changes fit today''s description';
 
--- A change of the transaction that commits at "commit_lsn" is left out.  Warns the heirs that lack this transaction, and
--- returns from where on a further heir would lack one.  A dropped table may have had a successor or a parent.
+-- A change of the transaction that commits at "commit_lsn" is left out.  Warns the heirs that lack this transaction,
+-- and returns from where on a further heir would lack one.  A dropped table may have had a successor or a parent.
 CREATE FUNCTION kafka.relay_warn_of_backlog(relation jsonb, commit_lsn pg_lsn) RETURNS pg_lsn
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -12,7 +12,8 @@ COMMENT ON FUNCTION kafka.relay_list_lost(name, text) IS 'internal: the notes on
 -- Pairs each sent table with the notes on the tables that it continues: by its name, or by the rows that it sends.
 CREATE FUNCTION kafka.relay_pair_tables(p kafka.pipeline, OUT root regclass, OUT own jsonb, OUT lost jsonb,
 	OUT is_current boolean)
-RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
+RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog,
+	pg_temp SET enable_nestloop = off SET jit = off AS $$
 	WITH pairs (root, id) AS (
 		SELECT DISTINCT root, (note ->> 'root')::oid
 		FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table ON "table" = copy
@@ -40,11 +41,14 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	FROM kafka.relay_pair_tables(p) pair JOIN kafka.relay_table t ON "table" = root,
 		jsonb_to_recordset(pair.lost -> 'hidden') h (number integer, name text, mask jsonb),
 		jsonb_to_recordset(t.description -> 'columns') c (number integer, name text)
-	WHERE (c.name = h.name OR (c.number, own -> 'oid') = (h.number, pair.lost -> 'oid')) AND kafka.relay_rank_mask(h.mask)
-		< kafka.relay_rank_mask((SELECT o -> 'mask' FROM jsonb_array_elements(own -> 'hidden') o WHERE o ->> 'name' = c.name))
+	WHERE (c.name = h.name OR (c.number, own -> 'oid') = (h.number, pair.lost -> 'oid'))
+		AND kafka.relay_rank_mask(h.mask)
+		< kafka.relay_rank_mask(
+			(SELECT o -> 'mask' FROM jsonb_array_elements(own -> 'hidden') o WHERE o ->> 'name' = c.name))
 	GROUP BY root
 $$;
-COMMENT ON FUNCTION kafka.relay_list_lost_masks(kafka.pipeline) IS 'internal: the masks that only the lost pipeline had';
+COMMENT ON FUNCTION kafka.relay_list_lost_masks(kafka.pipeline) IS
+'internal: the masks that only the lost pipeline had';
 
 -- A mask that set_table() refuses remains a difference, for which the pipeline waits.
 CREATE FUNCTION kafka.relay_inherit_masks(p kafka.pipeline) RETURNS void
@@ -68,13 +72,15 @@ COMMENT ON FUNCTION kafka.relay_inherit_masks(kafka.pipeline) IS 'internal: hide
 
 CREATE FUNCTION kafka.relay_compare_options(lost jsonb, own jsonb) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT format('had %s option "%s"', CASE WHEN NOT lost ? name THEN 'no' WHEN own ? name THEN 'another' ELSE 'the' END,
+	SELECT format('had %s option "%s"', CASE WHEN NOT lost ? name THEN 'no' WHEN own ? name THEN 'another'
+		ELSE 'the' END,
 		name)
 	FROM jsonb_object_keys(lost || own) name WHERE lost -> name IS DISTINCT FROM own -> name
 $$;
 COMMENT ON FUNCTION kafka.relay_compare_options(jsonb, jsonb) IS 'internal: names the options that differ';
 
--- Returns in what a pipeline differs from the lost one, so that it might reveal rows, lose changes or write other records.
+-- Returns in what a pipeline differs from the lost one, so that it might reveal rows, lose changes or write other
+-- records.
 CREATE FUNCTION kafka.relay_list_differences(p kafka.pipeline) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 	SELECT kafka.relay_compare_options(note -> 'options', kafka.relay_digest_options(p.options))
@@ -84,7 +90,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 	UNION
 	SELECT format('%s for table %s', difference, root) FROM kafka.relay_pair_tables(p), LATERAL (
 		SELECT format('had %s option "%s"', CASE WHEN own ? option THEN 'another' ELSE 'the' END, option)
-		FROM unnest('{where, columns}'::text[]) option WHERE lost ? option AND own -> option IS DISTINCT FROM lost -> option
+		FROM unnest('{where, columns}'::text[]) option WHERE lost ? option
+			AND own -> option IS DISTINCT FROM lost -> option
 		UNION ALL
 		SELECT kafka.relay_compare_options(lost -> 'options', own -> 'options') WHERE is_current
 		UNION ALL
@@ -99,13 +106,15 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 		ELSE root = copy AND NOT note ? 'root' AND note ->> 'name' = copy::text END
 	ORDER BY 1
 $$;
-COMMENT ON FUNCTION kafka.relay_list_differences(kafka.pipeline) IS 'internal: how a pipeline differs from the lost one';
+COMMENT ON FUNCTION kafka.relay_list_differences(kafka.pipeline) IS
+'internal: how a pipeline differs from the lost one';
 
 -- "reason" is null if the pipeline need not wait for the user.
 CREATE FUNCTION kafka.relay_check_heir(p kafka.pipeline, OUT reason text, OUT hint text)
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT 'sends nothing yet, because the lost pipeline ' || nullif(array_to_string(found[:3], ', and '), '')
-			|| CASE WHEN cardinality(found) > 3 THEN format(' (%s more differences)', cardinality(found) - 3) ELSE '' END,
+			|| CASE WHEN cardinality(found) > 3 THEN format(' (%s more differences)', cardinality(found) - 3)
+				ELSE '' END,
 		format('Give the pipeline the same tables and options, and it goes on. To go on with its present ones, '
 			'SELECT kafka.forget_lost_pipeline(%L).', p.name)
 	FROM (SELECT ARRAY(SELECT kafka.relay_list_differences(p)) OFFSET 0) d (found)
@@ -115,7 +124,8 @@ COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline) IS 'internal: why a p
 
 -- Runs in the transaction of create_pipeline().  Returns whether the new pipeline continues a lost one.  With the same
 -- transactional ids each of the two fences the other.
-CREATE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+CREATE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	p kafka.pipeline := (SELECT r FROM kafka.pipeline r WHERE pipeline_id = id);
 	lost jsonb := (SELECT note FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current);
@@ -133,7 +143,8 @@ BEGIN
 	UPDATE kafka.pipeline SET options = jsonb_build_object('continue_source', lost -> 'continue_source') || options
 	WHERE pipeline_id = id AND lost ? 'continue_source';
 	UPDATE kafka.pipeline_state
-	SET progress_topic = lost ->> 'progress_topic', prefix = lost ->> 'prefix', pool_size = (lost -> 'pool_size')::integer
+	SET progress_topic = lost ->> 'progress_topic', prefix = lost ->> 'prefix',
+		pool_size = (lost -> 'pool_size')::integer
 	WHERE pipeline_id = id AND lost IS NOT NULL;
 	wait := kafka.relay_check_heir(p);
 	IF wait.reason IS NOT NULL THEN
@@ -143,7 +154,8 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_begin_heir(integer) IS 'internal: lets a new pipeline continue a lost one';
 
--- The worker calls this before its first recovery.  In create_pipeline() the topics would look like those of other tables.
+-- The worker calls this before its first recovery.  In create_pipeline() the topics would look like those of other
+-- tables.
 CREATE FUNCTION kafka.relay_inherit_topics(id integer) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -151,8 +163,10 @@ DECLARE
 	catalog name;
 BEGIN
 	FOREACH catalog IN ARRAY '{written_topic, field_name, former_field, kept_keys}'::name[] LOOP
-		EXECUTE format('DELETE FROM kafka.%1$I WHERE pipeline_id = $1 AND topic IN (SELECT r ->> ''topic'' FROM unnest($2) r); '
-			'INSERT INTO kafka.%1$I SELECT n.* FROM unnest($2) r, jsonb_populate_record(NULL::kafka.%1$I, r) n', catalog)
+		EXECUTE format('DELETE FROM kafka.%1$I WHERE pipeline_id = $1 '
+			'AND topic IN (SELECT r ->> ''topic'' FROM unnest($2) r); '
+			'INSERT INTO kafka.%1$I SELECT n.* FROM unnest($2) r, jsonb_populate_record(NULL::kafka.%1$I, r) n',
+				catalog)
 		USING id, ARRAY(SELECT note -> 'row' || jsonb_build_object('pipeline_id', p.pipeline_id)
 			FROM kafka.relay_list_lost(p.name, 'row') WHERE is_current AND note ->> 'of' = catalog);
 	END LOOP;
@@ -175,7 +189,8 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_debts(kafka.pipeline) IS 'internal: the work that a lost pipeline has left';
 
 -- Returns the warnings with which a pipeline begins, the gravest cause of each kind first.  gap: why changes of all
--- tables may be missing, or null.  The last branch finds the partitions that are gone, and the tables that were replaced.
+-- tables may be missing, or null.  The last branch finds the partitions that are gone, and the tables that were
+-- replaced.
 CREATE FUNCTION kafka.relay_list_first_warnings(p kafka.pipeline, gap text, OUT root regclass, OUT kind text,
 	OUT why text, OUT members regclass[])
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -218,7 +233,8 @@ DECLARE
 	adoption jsonb := (SELECT r.adoption FROM kafka.relay r);
 	gap text := CASE
 		WHEN sent = '0/0' THEN 'nothing tells how far the lost relay had sent it'
-		WHEN sent > (adoption ->> 'trusted')::pg_lsn THEN 'the source has lost transactions that the lost relay had sent'
+		WHEN sent > (adoption ->> 'trusted')::pg_lsn
+			THEN 'the source has lost transactions that the lost relay had sent'
 		WHEN sent < (adoption ->> 'confirmed')::pg_lsn
 			THEN 'the lost relay had taken transactions from its slot that Kafka may lack' END;
 BEGIN
@@ -226,7 +242,8 @@ BEGIN
 	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind IN ('redefined', 'replaced', 'sent_otherwise')
 		AND NOT (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = id);
 	PERFORM kafka.relay_warn(id, root, kind, why, members) FROM kafka.relay_list_first_warnings(p, gap);
-	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox) FROM kafka.relay_list_debts(p) WHERE is_leaf;
+	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox)
+	FROM kafka.relay_list_debts(p) WHERE is_leaf;
 	INSERT INTO kafka.snapshot_end
 	SELECT id, root FROM kafka.relay_list_debts(p) WHERE p.options @> '{"snapshot_metadata": true}'
 	GROUP BY root HAVING NOT bool_or(owes_rows);

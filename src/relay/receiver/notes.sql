@@ -52,7 +52,8 @@ COMMENT ON FUNCTION kafka.relay_note_tables(kafka.pipeline) IS 'internal: the no
 -- Returns a digest that changes with each migration after which a topic may differ from its table.
 CREATE FUNCTION kafka.relay_digest_shape(d jsonb) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT md5(concat(d -> 'schema', d -> 'name', d -> 'file', d -> 'columns', d -> 'primary_key', d -> 'identity_index',
+	SELECT md5(concat(d -> 'schema', d -> 'name', d -> 'file', d -> 'columns', d -> 'primary_key',
+		d -> 'identity_index',
 		d -> 'parents', d -> 'membership', ARRAY(
 			SELECT (SELECT description -> 'digest' FROM kafka.relay_type WHERE source_oid = id::bigint::oid)
 			FROM jsonb_path_query(d, '$.columns.type.oid') id)))
@@ -63,7 +64,8 @@ CREATE FUNCTION kafka.relay_note_copies(p kafka.pipeline) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'copy', 'oid', t.source_oid::bigint, 'name', copy::text,
 		'root', r.source_oid::bigint, 'shape', kafka.relay_digest_shape(t.description),
-		'unfinished', nullif(root IS NOT NULL AND NOT t.description ? 'partitioning' AND t.description -> 'logged' = 'true'
+		'unfinished', nullif(root IS NOT NULL AND NOT t.description ? 'partitioning'
+			AND t.description -> 'logged' = 'true'
 			AND ((p.options ->> 'snapshot' = 'initial' AND (NOT t.filled OR s."table" IS NULL))
 				OR (s."table" IS NOT NULL AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0)
 				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
@@ -76,7 +78,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		LEFT JOIN kafka.relay_table r ON r."table" = root
 		LEFT JOIN kafka.snapshot s ON s.pipeline_id = p.pipeline_id AND s."table" = copy
 		LEFT JOIN (SELECT "table", jsonb_agg(DISTINCT kind) AS kinds FROM kafka.warning
-			WHERE pipeline_id = p.pipeline_id AND NOT dismissed AND kind <> 'kept_hidden' GROUP BY 1) w ON w."table" = copy
+			WHERE pipeline_id = p.pipeline_id AND NOT dismissed
+				AND kind <> 'kept_hidden' GROUP BY 1) w ON w."table" = copy
 $$;
 COMMENT ON FUNCTION kafka.relay_note_copies(kafka.pipeline) IS 'internal: the notes on what a pipeline still owes';
 
@@ -113,7 +116,8 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_notes() IS 'internal: what a successor must know of the pipelines';
 
 -- Returns a text that changes whenever the notes may change, at a fraction of their cost.
-CREATE FUNCTION kafka.relay_stamp_notes() RETURNS text LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+CREATE FUNCTION kafka.relay_stamp_notes() RETURNS text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN md5(concat(
 		(SELECT (heartbeat -> 'proven', confirm) FROM kafka.relay),

@@ -33,8 +33,8 @@ try_change(void *arg)
 }
 
 /*
- * A Relation message shows neither a renamed label nor a new NOT NULL.  The trial writes nothing, so that no row needs a
- * transaction id of its own.
+ * A Relation message shows neither a renamed label nor a new NOT NULL.  The trial writes nothing, so that no row needs
+ * a transaction id of its own.
  */
 static bool
 has_fitting_values(Change change)

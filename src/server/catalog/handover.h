@@ -10,6 +10,7 @@
 /* The notes at the source, from which a new relay would continue the pipelines */
 typedef enum TkNotesState
 {
+	TK_NOTES_UNKNOWN,			/* the supervisor has not tried to reach the source yet */
 	TK_NOTES_PENDING,
 	TK_NOTES_WRITTEN,
 	TK_NOTES_OF_SUCCESSOR		/* another relay has adopted the slot */

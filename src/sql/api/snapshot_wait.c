@@ -141,7 +141,7 @@ tk_await_snapshots(const char *name, Oid relid, int64 give_up)
 			finished_us = tk_now_us();
 
 		/* A new relay repeats a snapshot unless the notes at the source have its end. */
-		if (finished_us != 0 && (!tk_confirms_kafka() || tk_relay_notes_hook(finished_us) != TK_NOTES_PENDING))
+		if (finished_us != 0 && (!tk_confirms_kafka() || tk_relay_notes_hook(finished_us) > TK_NOTES_PENDING))
 			return true;
 		if (give_up != 0 && (ms = Min(ms, tk_ms_until(give_up))) <= 0)
 			return false;

@@ -113,8 +113,8 @@ INSERT INTO reused VALUES (1, 'secret'); ALTER TABLE reused DROP note, ADD note 
 INSERT INTO parted VALUES (1), (2); TRUNCATE part1; DROP TABLE part1;
 CREATE TABLE born AS SELECT 1 AS id; ALTER TABLE born ADD PRIMARY KEY (id);
 SQL
-like(try_sql($relay, $adopt =~ s/, "adopt": true//r), qr/already has a relay.*HINT:  If that relay is lost, add "adopt"/s,
-	'the hint proposes to adopt');
+like(try_sql($relay, $adopt =~ s/, "adopt": true//r),
+	qr/already has a relay.*HINT:  If that relay is lost, add "adopt"/s, 'the hint proposes to adopt');
 like(try_sql($relay, $adopt =~ s/\)$/, include => 'public.stored')/r), qr/had other patterns.*include => '\.\*'/s,
 	'other patterns are refused');
 query($relay, 'CREATE SCHEMA kafka_relay_ra');
@@ -129,8 +129,10 @@ like(try_sql($old, q(CALL kafka.resume('ra'))), qr/another relay has adopted the
 wait_until { logged($old, qr/ERROR: .*does not belong to this relay/) } 'the end of the old apply worker';
 is(list_events(), '1 2 3', '... which sends nothing');
 
-my $difference = 'did not send table public.removed' . ($filters ? ', and had the option "where" for table public.narrow' : '');
-like(try_sql($relay, $create), qr/WARNING:  pipeline "ra" sends nothing yet, because the lost pipeline \Q$difference\E$/m,
+my $difference = 'did not send table public.removed'
+  . ($filters ? ', and had the option "where" for table public.narrow' : '');
+like(try_sql($relay, $create),
+	qr/WARNING:  pipeline "ra" sends nothing yet, because the lost pipeline \Q$difference\E$/m,
 	'a pipeline that would show more rows waits');
 like(pipeline_field($relay, 'ra', 'reason'), qr/\Q$difference/, '... and says so');
 query($relay, $narrow) if $filters;
@@ -142,7 +144,7 @@ write_all(6);
 has_copies($relay, $source, 'the stored table is copied again', 'stored');
 
 is(list_events(), '1 2 3 4 5 6', 'each event comes once');
-is(list_rows('stored'), join(' ', 'r{id:1}', map { "c{id:$_}" } 2 .. 6), '... and each change, without another snapshot');
+is(list_rows('stored'), join(' ', 'r{id:1}', map { "c{id:$_}" } 2 .. 6), '... and each change, and no snapshot');
 is(list_rows('people'), list_rows('stored'), 'a renamed column stays hidden');
 is(list_rows('narrow'), $filters ? 'c{id:1}' : 'c{id:1} c{id:777000}', '... and so does a filtered row');
 is(list_rows('reused') . list_rows('removed'), '', '... and a column that may be a hidden one, and a removed table');
@@ -155,11 +157,16 @@ my @lsns = map { value($_)->{source}{lsn} } consume('ra.public.stored');
 is_deeply(\@lsns, [ sort { $a <=> $b } @lsns ], 'source.lsn has not gone back');
 query($old, q(CALL kafka.drop_pipeline('ra'); CALL kafka.drop_pipeline('ra_other'); CALL kafka.drop_relay('ra')));
 
-# With the default the slot passes what Kafka lacks.
+# With the default the slot passes what Kafka lacks, but not what an awaited standby lacks.
 query($relay, q(SELECT kafka.dismiss_warnings('ra')));
 catch_up($relay);
-query($relay, q(CALL kafka.alter_relay('ra', options => '{"confirm": null}'); CALL kafka.pause('ra')));
+query($relay, q(CALL kafka.alter_relay('ra', options => '{"confirm": null}'); CALL kafka.pause('ra');
+	SELECT kafka.alter_pipeline('ra', '{"standby_confirms": 1}')));
 write_all(7);
+my $written = query($source, 'SELECT pg_current_wal_lsn()');
+relay_becomes($relay, qr/^running\|the source keeps its WAL until the relay's standbys have/, 'a standby is awaited');
+is(query($source, "SELECT confirmed_flush_lsn < '$written' $slot"), 't', '... before the slot moves');
+query($relay, q(SELECT kafka.alter_pipeline('ra', '{"standby_confirms": 0}')));
 await_confirmation();
 lose_relay($relay, $source);
 write_all(8);

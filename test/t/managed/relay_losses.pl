@@ -48,7 +48,8 @@ sub start_relay
 	my ($failpoint) = @_;
 
 	$relay = new_relay("relay$losses");
-	create_relay($relay, 'rl', $source, q(options => '{"confirm": "kafka", "adopt": true, "store": "public.stored.*"}'));
+	create_relay($relay, 'rl', $source,
+		q(options => '{"confirm": "kafka", "adopt": true, "store": "public.stored.*"}'));
 	set_failpoint($relay, "$failpoint:wait") if $failpoint;
 	$creation = IPC::Run::start([ qw(psql -X -c), $create, $relay->connstr('postgres') ], '>&', \my $messages);
 	wait_until { query($relay, 'SELECT count(*) FROM kafka.pipeline_state WHERE slot_created') } 'the pipeline';

@@ -184,7 +184,8 @@ subtest 'a key is widened through a new column' => sub {
 		return migrate(join ';', map { ($sql // $ways{$_}) =~ s/@/ALTER TABLE %/gr =~ s/%/$_/gr } sort keys %ways);
 	};
 
-	$for_all->('CREATE TABLE % (id int PRIMARY KEY); INSERT INTO % VALUES (1); @ ADD wide int8; UPDATE % SET wide = id');
+	$for_all->('CREATE TABLE % (id int PRIMARY KEY); INSERT INTO % VALUES (1); @ ADD wide int8; '
+		  . 'UPDATE % SET wide = id');
 	like($for_all->(), qr/at_once is now sent with "id" in clear instead of omitted/, 'the session is told');
 	settle($node, "ruled_$_", database => $_) foreach @databases;
 	$for_all->('INSERT INTO % (id) VALUES (7)');
