@@ -514,7 +514,8 @@ BEGIN
 			HINT = 'Give that pipeline all masks and filters, also for the columns that were renamed.';
 	END IF;
 	UPDATE kafka.relay SET heartbeat = jsonb_build_object('proven', history), adoption = jsonb_build_object(
-		'confirmed', confirmed, 'described', described, 'trusted', kafka.relay_find_trusted(history, timelines, described));
+		'confirmed', confirmed, 'described', described, 'trusted',
+			kafka.relay_find_trusted(history, timelines, described));
 	UPDATE kafka.relay_table
 	SET adopted_shape = shapes -> source_oid::text, is_supplied = true, is_switching = is_stored, is_empty = false,
 		has_unseen_rows = true;
@@ -622,7 +623,8 @@ COMMENT ON FUNCTION kafka.relay_are_both_empty(regclass, jsonb) IS
 'internal: whether a table has changed its publication while it and its copy were empty';
 REVOKE ALL ON FUNCTION kafka.relay_are_both_empty(regclass, jsonb) FROM PUBLIC;
 
-CREATE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+CREATE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	p kafka.pipeline := (SELECT r FROM kafka.pipeline r WHERE pipeline_id = id);
 	lost jsonb := (SELECT note FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current);
@@ -640,7 +642,8 @@ BEGIN
 	UPDATE kafka.pipeline SET options = jsonb_build_object('continue_source', lost -> 'continue_source') || options
 	WHERE pipeline_id = id AND lost ? 'continue_source';
 	UPDATE kafka.pipeline_state
-	SET progress_topic = lost ->> 'progress_topic', prefix = lost ->> 'prefix', pool_size = (lost -> 'pool_size')::integer
+	SET progress_topic = lost ->> 'progress_topic', prefix = lost ->> 'prefix',
+		pool_size = (lost -> 'pool_size')::integer
 	WHERE pipeline_id = id AND lost IS NOT NULL;
 	wait := kafka.relay_check_heir(p);
 	IF wait.reason IS NOT NULL THEN
@@ -681,7 +684,8 @@ COMMENT ON FUNCTION kafka.relay_begin_ranges(regclass, jsonb) IS 'internal: begi
 CREATE FUNCTION kafka.relay_check_heir(p kafka.pipeline, OUT reason text, OUT hint text)
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT 'sends nothing yet, because the lost pipeline ' || nullif(array_to_string(found[:3], ', and '), '')
-			|| CASE WHEN cardinality(found) > 3 THEN format(' (%s more differences)', cardinality(found) - 3) ELSE '' END,
+			|| CASE WHEN cardinality(found) > 3 THEN format(' (%s more differences)', cardinality(found) - 3)
+				ELSE '' END,
 		format('Give the pipeline the same tables and options, and it goes on. To go on with its present ones, '
 			'SELECT kafka.forget_lost_pipeline(%L).', p.name)
 	FROM (SELECT ARRAY(SELECT kafka.relay_list_differences(p)) OFFSET 0) d (found)
@@ -904,7 +908,8 @@ REVOKE ALL ON FUNCTION kafka.relay_choose_supply(jsonb, jsonb, bigint) FROM PUBL
 
 CREATE FUNCTION kafka.relay_compare_options(lost jsonb, own jsonb) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT format('had %s option "%s"', CASE WHEN NOT lost ? name THEN 'no' WHEN own ? name THEN 'another' ELSE 'the' END,
+	SELECT format('had %s option "%s"', CASE WHEN NOT lost ? name THEN 'no' WHEN own ? name THEN 'another'
+		ELSE 'the' END,
 		name)
 	FROM jsonb_object_keys(lost || own) name WHERE lost -> name IS DISTINCT FROM own -> name
 $$;
@@ -1120,7 +1125,8 @@ REVOKE ALL ON FUNCTION kafka.relay_digest_options(jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_digest_shape(d jsonb) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT md5(concat(d -> 'schema', d -> 'name', d -> 'file', d -> 'columns', d -> 'primary_key', d -> 'identity_index',
+	SELECT md5(concat(d -> 'schema', d -> 'name', d -> 'file', d -> 'columns', d -> 'primary_key',
+		d -> 'identity_index',
 		d -> 'parents', d -> 'membership', ARRAY(
 			SELECT (SELECT description -> 'digest' FROM kafka.relay_type WHERE source_oid = id::bigint::oid)
 			FROM jsonb_path_query(d, '$.columns.type.oid') id)))
@@ -1233,7 +1239,8 @@ REVOKE ALL ON FUNCTION kafka.relay_find_collation(text) FROM PUBLIC;
 CREATE FUNCTION kafka.relay_find_trusted(history text, timelines text, wal_end pg_lsn) RETURNS pg_lsn
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT least(wal_end, min(CASE WHEN split_part(lost, '.', 1) <> split_part(history, '.', 1) THEN '0/0'
-		ELSE coalesce(substring(timelines FROM '(?n)^' || split_part(lost, '.', 2) || E'\\t(\\S+)'), '0/0') END::pg_lsn))
+		ELSE coalesce(substring(timelines FROM '(?n)^' || split_part(lost, '.', 2) || E'\\t(\\S+)'),
+			'0/0') END::pg_lsn))
 	FROM kafka.relay_lost_note, jsonb_extract_path_text(note, 'history') lost WHERE lost <> history
 $$;
 COMMENT ON FUNCTION kafka.relay_find_trusted(text, text, pg_lsn) IS 'internal: where a failover has left a history';
@@ -1280,7 +1287,8 @@ DECLARE
 	adoption jsonb := (SELECT r.adoption FROM kafka.relay r);
 	gap text := CASE
 		WHEN sent = '0/0' THEN 'nothing tells how far the lost relay had sent it'
-		WHEN sent > (adoption ->> 'trusted')::pg_lsn THEN 'the source has lost transactions that the lost relay had sent'
+		WHEN sent > (adoption ->> 'trusted')::pg_lsn
+			THEN 'the source has lost transactions that the lost relay had sent'
 		WHEN sent < (adoption ->> 'confirmed')::pg_lsn
 			THEN 'the lost relay had taken transactions from its slot that Kafka may lack' END;
 BEGIN
@@ -1288,7 +1296,8 @@ BEGIN
 	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind IN ('redefined', 'replaced', 'sent_otherwise')
 		AND NOT (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = id);
 	PERFORM kafka.relay_warn(id, root, kind, why, members) FROM kafka.relay_list_first_warnings(p, gap);
-	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox) FROM kafka.relay_list_debts(p) WHERE is_leaf;
+	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox)
+	FROM kafka.relay_list_debts(p) WHERE is_leaf;
 	INSERT INTO kafka.snapshot_end
 	SELECT id, root FROM kafka.relay_list_debts(p) WHERE p.options @> '{"snapshot_metadata": true}'
 	GROUP BY root HAVING NOT bool_or(owes_rows);
@@ -1335,7 +1344,8 @@ BEGIN
 	END IF;
 	RETURN kafka.relay_list_hidden(t."table") = '{}' AND NOT EXISTS (
 		SELECT FROM kafka.relay_lost_note WHERE note ? 'hidden'
-			AND note -> 'oid' IN (SELECT note -> 'root' FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
+			AND note -> 'oid' IN (
+				SELECT note -> 'root' FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
 END $$;
 COMMENT ON FUNCTION kafka.relay_fits_backlog(jsonb) IS 'internal: whether old changes fit today''s description';
 REVOKE ALL ON FUNCTION kafka.relay_fits_backlog(jsonb) FROM PUBLIC;
@@ -1969,8 +1979,10 @@ DECLARE
 	catalog name;
 BEGIN
 	FOREACH catalog IN ARRAY '{written_topic, field_name, former_field, kept_keys}'::name[] LOOP
-		EXECUTE format('DELETE FROM kafka.%1$I WHERE pipeline_id = $1 AND topic IN (SELECT r ->> ''topic'' FROM unnest($2) r); '
-			'INSERT INTO kafka.%1$I SELECT n.* FROM unnest($2) r, jsonb_populate_record(NULL::kafka.%1$I, r) n', catalog)
+		EXECUTE format('DELETE FROM kafka.%1$I WHERE pipeline_id = $1 '
+			'AND topic IN (SELECT r ->> ''topic'' FROM unnest($2) r); '
+			'INSERT INTO kafka.%1$I SELECT n.* FROM unnest($2) r, jsonb_populate_record(NULL::kafka.%1$I, r) n',
+				catalog)
 		USING id, ARRAY(SELECT note -> 'row' || jsonb_build_object('pipeline_id', p.pipeline_id)
 			FROM kafka.relay_list_lost(p.name, 'row') WHERE is_current AND note ->> 'of' = catalog);
 	END LOOP;
@@ -2083,7 +2095,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 	UNION
 	SELECT format('%s for table %s', difference, root) FROM kafka.relay_pair_tables(p), LATERAL (
 		SELECT format('had %s option "%s"', CASE WHEN own ? option THEN 'another' ELSE 'the' END, option)
-		FROM unnest('{where, columns}'::text[]) option WHERE lost ? option AND own -> option IS DISTINCT FROM lost -> option
+		FROM unnest('{where, columns}'::text[]) option WHERE lost ? option
+			AND own -> option IS DISTINCT FROM lost -> option
 		UNION ALL
 		SELECT kafka.relay_compare_options(lost -> 'options', own -> 'options') WHERE is_current
 		UNION ALL
@@ -2098,7 +2111,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 		ELSE root = copy AND NOT note ? 'root' AND note ->> 'name' = copy::text END
 	ORDER BY 1
 $$;
-COMMENT ON FUNCTION kafka.relay_list_differences(kafka.pipeline) IS 'internal: how a pipeline differs from the lost one';
+COMMENT ON FUNCTION kafka.relay_list_differences(kafka.pipeline) IS
+'internal: how a pipeline differs from the lost one';
 REVOKE ALL ON FUNCTION kafka.relay_list_differences(kafka.pipeline) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_list_fields(description jsonb) RETURNS jsonb
@@ -2170,11 +2184,14 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	FROM kafka.relay_pair_tables(p) pair JOIN kafka.relay_table t ON "table" = root,
 		jsonb_to_recordset(pair.lost -> 'hidden') h (number integer, name text, mask jsonb),
 		jsonb_to_recordset(t.description -> 'columns') c (number integer, name text)
-	WHERE (c.name = h.name OR (c.number, own -> 'oid') = (h.number, pair.lost -> 'oid')) AND kafka.relay_rank_mask(h.mask)
-		< kafka.relay_rank_mask((SELECT o -> 'mask' FROM jsonb_array_elements(own -> 'hidden') o WHERE o ->> 'name' = c.name))
+	WHERE (c.name = h.name OR (c.number, own -> 'oid') = (h.number, pair.lost -> 'oid'))
+		AND kafka.relay_rank_mask(h.mask)
+		< kafka.relay_rank_mask(
+			(SELECT o -> 'mask' FROM jsonb_array_elements(own -> 'hidden') o WHERE o ->> 'name' = c.name))
 	GROUP BY root
 $$;
-COMMENT ON FUNCTION kafka.relay_list_lost_masks(kafka.pipeline) IS 'internal: the masks that only the lost pipeline had';
+COMMENT ON FUNCTION kafka.relay_list_lost_masks(kafka.pipeline) IS
+'internal: the masks that only the lost pipeline had';
 REVOKE ALL ON FUNCTION kafka.relay_list_lost_masks(kafka.pipeline) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_list_notes() RETURNS SETOF jsonb
@@ -2331,7 +2348,8 @@ CREATE FUNCTION kafka.relay_note_copies(p kafka.pipeline) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'copy', 'oid', t.source_oid::bigint, 'name', copy::text,
 		'root', r.source_oid::bigint, 'shape', kafka.relay_digest_shape(t.description),
-		'unfinished', nullif(root IS NOT NULL AND NOT t.description ? 'partitioning' AND t.description -> 'logged' = 'true'
+		'unfinished', nullif(root IS NOT NULL AND NOT t.description ? 'partitioning'
+			AND t.description -> 'logged' = 'true'
 			AND ((p.options ->> 'snapshot' = 'initial' AND (NOT t.filled OR s."table" IS NULL))
 				OR (s."table" IS NOT NULL AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0)
 				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
@@ -2344,7 +2362,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		LEFT JOIN kafka.relay_table r ON r."table" = root
 		LEFT JOIN kafka.snapshot s ON s.pipeline_id = p.pipeline_id AND s."table" = copy
 		LEFT JOIN (SELECT "table", jsonb_agg(DISTINCT kind) AS kinds FROM kafka.warning
-			WHERE pipeline_id = p.pipeline_id AND NOT dismissed AND kind <> 'kept_hidden' GROUP BY 1) w ON w."table" = copy
+			WHERE pipeline_id = p.pipeline_id AND NOT dismissed
+				AND kind <> 'kept_hidden' GROUP BY 1) w ON w."table" = copy
 $$;
 COMMENT ON FUNCTION kafka.relay_note_copies(kafka.pipeline) IS 'internal: the notes on what a pipeline still owes';
 REVOKE ALL ON FUNCTION kafka.relay_note_copies(kafka.pipeline) FROM PUBLIC;
@@ -2394,7 +2413,8 @@ REVOKE ALL ON FUNCTION kafka.relay_note_topics(integer) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_pair_tables(p kafka.pipeline, OUT root regclass, OUT own jsonb, OUT lost jsonb,
 	OUT is_current boolean)
-RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
+RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog,
+	pg_temp SET enable_nestloop = off SET jit = off AS $$
 	WITH pairs (root, id) AS (
 		SELECT DISTINCT root, (note ->> 'root')::oid
 		FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table ON "table" = copy
@@ -2618,7 +2638,8 @@ COMMENT ON FUNCTION kafka.relay_shape_copy(kafka.relay_table, jsonb, boolean) IS
 'internal: creates or alters a copy, and empties it if need be';
 REVOKE ALL ON FUNCTION kafka.relay_shape_copy(kafka.relay_table, jsonb, boolean) FROM PUBLIC;
 
-CREATE FUNCTION kafka.relay_stamp_notes() RETURNS text LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+CREATE FUNCTION kafka.relay_stamp_notes() RETURNS text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN md5(concat(
 		(SELECT (heartbeat -> 'proven', confirm) FROM kafka.relay),

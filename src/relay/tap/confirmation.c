@@ -52,7 +52,7 @@ limit_to_standbys(XLogRecPtr durable, int standbys)
 	TkAppliedPosition present = {durable, tk_flush_position(NULL)};
 	XLogRecPtr	limit = standbys < 0 ? present.own : tk_find_standbys_position(standbys);
 
-	if (limit >= awaited.own)
+	if (limit >= awaited.own || reached == awaited.at_source)
 	{
 		reached = limit >= present.own ? durable : awaited.at_source;
 		awaited = present;
