@@ -27,7 +27,7 @@ my %variables = (
 	RELAY_NAME             => 'boxed',
 	RELAY_SOURCE_FILE      => "$folder/source",
 	RELAY_BROKERS          => broker(),
-	RELAY_INCLUDE          => 'public\..*',
+	RELAY_INCLUDE          => 'public\..*|orders',
 	RELAY_EXCLUDE          => q(public\.(users|it's)),
 	RELAY_OPTIONS          => '{"topic_partitions": 1, "follow": "table", '
 	  . '"tables": {"orders": {"mask": {"card": "omit"}}}}',
@@ -90,6 +90,12 @@ $container->health_becomes(qr/^0: healthy\nrelay "boxed": running\npipeline "box
 catch_up($relay);
 is_deeply(fold_topic('boxed.public.orders'), [ '{"id":1}', '{"id":2}' ], 'the topic has the rows, with their mask');
 is(query($relay, 'SELECT "table" FROM kafka.relay_tables'), 'orders', 'RELAY_EXCLUDE applies');
+like(slurp_file($relay->logfile),
+	qr/WARNING:  $_ include: "orders" in the pattern .* matches no table\nHINT:  Perhaps you meant .*\Q|.*[.]orders/,
+	"the log has the slip of $_")
+  foreach 'relay "boxed", argument', 'pipeline "boxed", option';
+unlike(slurp_file($relay->logfile), qr/WARNING: .* exclude: /, '... and none for excluded tables, which have no copy');
+$variables{RELAY_INCLUDE} = 'public\..*';
 my $list_options = q(SELECT options - '{include,exclude,snapshot}'::text[] FROM kafka.pipelines);
 my $list_properties = <<'SQL';
 SELECT string_agg(o, ' ' ORDER BY o COLLATE "C")
@@ -266,6 +272,14 @@ subtest 'a container with an empty volume goes on where the lost one has stopped
 	$box->kill_all;
 };
 
+my $slip = '{"column_rules": [{"pattern": "card", "mask": "omit"}]}';
+like(run_script(['apply'], RELAY_OPTIONS => $slip), qr/^0: .*WARNING: [^\n]*matches no column.*meant "\Q.*[.]card"/s,
+	'a later start warns of a mistyped rule');
+my $replicas = 2;
+wait_until {
+	run_script(['apply'], RELAY_OPTIONS => sprintf '{"topic_replication_factor": %d}', ++$replicas) =~
+	  /^0: .*WARNING: [^\n]*Kafka would not create/s
+} 'the warning of a setting that Kafka refuses';
 run_script(['apply'], RELAY_OPTIONS => '{"snapshot": "none"}') =~ /^0:/ or die 'the option is refused';
 query($relay, q(CALL kafka.pause('boxed')));
 $source->stop;
