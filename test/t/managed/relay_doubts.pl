@@ -134,19 +134,21 @@ await_stream();
 # A standby keeps the pipeline's reader before the quiet writes, while the pipeline takes the requests for snapshots.
 my $standby = PlayedStandby->new($relay);
 my $worker  = worker_pid($relay, 'rd') // 0;
-my $flushed;
+my $flushed = q(SELECT pg_current_wal_flush_lsn() - '0/0');
+my $polls   = 0;
 
 query($relay, q(SELECT kafka.alter_pipeline('rd', '{"standby_confirms": 1}')));
 wait_until { (worker_pid($relay, 'rd') // $worker) != $worker } 'the next worker';
 query($source, 'INSERT INTO ticks VALUES (' . ++$ticks . ')');
 wait_until {
-	$standby->confirm($flushed = query($relay, q(SELECT pg_current_wal_flush_lsn() - '0/0')));
+	$standby->confirm(query($relay, $flushed));
 	consume('rd.public.ticks') == $ticks;
 } 'its first change';
 set_failpoint($relay, '');
 wait_until { !query($relay, 'SELECT 1 FROM kafka.relay_table WHERE doubt IS NOT NULL') } 'the copies';
 wait_until {
-	$standby->confirm($flushed += 8192);    # A pipeline takes no request while a checkpoint awaits the standby.
+	# If another snapshot's checkpoint awaits the standby, the pipeline takes no request until that has ended.
+	$standby->confirm(query($relay, $flushed)) if ++$polls > 50;
 	!query($relay, 'SELECT 1 FROM kafka.copy_request
 		UNION SELECT 1 FROM kafka.snapshot WHERE num_nonnulls(number, joined, finished_at) = 0');
 } 'the snapshots';
