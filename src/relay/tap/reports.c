@@ -63,7 +63,10 @@ report_commit(XactEvent event, void *arg)
 			entry->state.heartbeat = reported;
 			entry->state.heartbeat_number = heartbeat;
 		}
-		entry->state.error.sqlerrcode = entry->state.error.cut_streams = 0;
+
+		/* A transaction without an id doesn't move the origin, so a worker may repeat it and then fail again. */
+		if (TransactionIdIsValid(GetTopTransactionIdIfAny()))
+			entry->state.error.sqlerrcode = entry->state.error.cut_streams = 0;
 		if (has_message ||
 			!TimestampDifferenceExceeds(entry->state.committed_at - entry->state.clock_offset, now, BACKLOG_MS))
 			SetLatch(entry->supervisor);

@@ -108,8 +108,12 @@ query($source, 'INSERT INTO keyless VALUES (2, 2)');
 has_copies($relay, $source, 'a copy that was dropped on the relay comes again', 'keyless');
 is(scalar(grep { / c null \{"id":2/ } list_changes('up.public.keyless')), 1, '... with the change that has waited');
 
+# This message changes nothing on the relay, so each new apply worker commits it again before it fails.
+stop_applying($relay, $source);
+query($source, q(SELECT kafka_relay_up.send('{"descriptions": []}')));
 migrate_unreported($source, q(CREATE TABLE spare_2 PARTITION OF spare FOR VALUES IN (2);
 	INSERT INTO spare VALUES (2, 2); ALTER TABLE spare DETACH PARTITION spare_2));
+query($relay, 'ALTER SUBSCRIPTION kafka_relay_up ENABLE');
 like(relay_becomes($relay, qr/^failed\|.*spare_2 was a partition/, 'the relay stops for a partition that has left'),
 	qr/attach it again/, '... and says what to do');
 query($source, 'ALTER TABLE spare ATTACH PARTITION spare_2 FOR VALUES IN (2)');
