@@ -5,6 +5,7 @@ use warnings;
 
 use IPC::Run ();
 use ManagedSource;
+use Pace qw(set_read_rate stop_writers);
 use PostgreSQL::Test::Utils;
 use Test::More;
 use TransactionalKafka;
@@ -149,13 +150,6 @@ sub await_stored
 	return;
 }
 
-sub set_rate
-{
-	query($relay, "ALTER SYSTEM SET transactional_kafka.max_read_rate = '$_[0]'");
-	$relay->reload;
-	return;
-}
-
 warnings_after('ALTER TABLE kept RENAME TO renamed');
 query($source, <<'SQL');
 BEGIN;
@@ -199,9 +193,7 @@ is(query($relay, q(SELECT pg_relation_size('docs'), count(*) FROM pg_stats WHERE
 	'... and then loses them, with their statistics');
 set_store('"public.docs"');
 await_stored('docs');
-$load->kill_kill;
-wait_until { query($source, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench')) eq '0' }
-'the end of the writer';
+stop_writers($source, $load);
 is(warnings_after(), '', 'the switches give no warning');
 is(query($relay, 'SELECT max(number) FROM kafka.snapshot'), $snapshots, '... and no snapshot');
 my @docs = map { value($_) } consume('st.public.docs');
@@ -217,21 +209,21 @@ catch_up($relay);
 is_deeply([ map { join '|', @{ value($_)->{after} }{qw(id v doc)} } splice @{ [ consume('st.public.docs') ] }, @docs ],
 	[ $latest{7} ], 'a row that is still wanted comes from the copy');
 
-set_rate(1);
+set_read_rate($relay, 1);
 set_store('"public.(large|docs)"');
 query($source, 'BEGIN; CREATE TABLE large AS SELECT g AS id, 0 AS v FROM generate_series(1, 5000) g; '
 	. 'ALTER TABLE large ADD PRIMARY KEY (id); COMMIT');
 wait_until { query($relay, q(SELECT count(*) FROM kafka.relay_progress WHERE rows_done > 0)) } 'a first copy';
 set_store('false');
 await_stored('');
-set_rate(0);
+set_read_rate($relay, 0);
 is(warnings_after() . list_ops('large'), join(' ', map { "r$_" } 1 .. 5000), 'a first copy is given up for a snapshot');
 
-set_rate(1);
+set_read_rate($relay, 1);
 set_store('"public.large"');
 relay_becomes($relay, qr/^copying.*"store"/, 'a copy is filled again');
 query($source, 'ALTER TABLE large ALTER v TYPE int USING 1');
-set_rate(0);
+set_read_rate($relay, 0);
 is(warnings_after(), 'large skipped', '... and a rewrite meanwhile has its warning');
 has_copies($relay, $source, '... and its rows', 'large');
 
@@ -247,6 +239,7 @@ SKIP:
 	skip 'row filters need PostgreSQL 15', 3 if $relay->pg_version < 15;
 	warnings_after('CREATE TABLE sales (id int, tenant int, PRIMARY KEY (id, tenant))');
 	query($relay, q(SELECT kafka.set_table('st', 'sales', '{"where": "tenant = 1"}')));
+	catch_up($relay);
 	warnings_after('INSERT INTO sales VALUES (1, 1), (2, 1), (3, 2)',
 		'ALTER TABLE sales DROP CONSTRAINT sales_pkey, ADD PRIMARY KEY (id)');
 	query($source, 'DELETE FROM sales WHERE id = 1');
