@@ -10,7 +10,7 @@
 ##
 ## Everyday tests
 ##   make quick              the fastest and most telling tests, in two minutes
-##   make check              the tests of 15 minutes, with fixed seeds; installs what is missing (Debian)
+##   make check              the main tests, with fixed seeds; installs what is missing (Debian)
 ##   make unit               the unit tests of the pure parts only
 ##   make test_oversize      one unit test; those that need a Kafka broker run by "test/check unit NAME"
 ##   make lint               clang-tidy (briefly; in depth in "make check-all"), shellcheck, perlcritic, ruff and mypy
