@@ -31,6 +31,7 @@
 #include "relay/tap/start.h"
 #include "relay/tap/upstream.h"
 #include "server/relay_writes.h"
+#include "server/runtime/clock.h"
 
 #define DESCRIPTIONS "\"descriptions\""
 
@@ -41,6 +42,9 @@
 
 /* This is longer than the time between two heartbeats. */
 #define SILENCE_MS 3000
+
+/* The keepalives that stand for passed changes would cause a feedback in each transaction. */
+#define FEEDBACK_MS 100
 
 static TkStreamMessage held;	/* a Begin that waits at the gate */
 static bool is_careful = true;
@@ -288,11 +292,13 @@ needs_answer(void)
 void
 tk_send_feedback(WalReceiverConn *conn, const char *buffer, int len)
 {
+	static int64 due_us = 0;
 	char		feedback[FEEDBACK_LEN];
 	uint64		flushed;
 
-	if (in_remote_transaction && tk_has_read_ahead())
+	if (in_remote_transaction && (tk_has_read_ahead() || (!is_asked && tk_now_us() < due_us)))
 		return;
+	due_us = tk_deadline_in(FEEDBACK_MS);
 	if (len == FEEDBACK_LEN && buffer[0] == 'r')
 	{
 		buffer = memcpy(feedback, buffer, len);
