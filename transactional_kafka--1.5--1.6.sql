@@ -340,7 +340,7 @@ COMMENT ON FUNCTION kafka.relay_set_snapshot(integer, regclass, boolean) IS 'int
 CREATE FUNCTION kafka.forget_lost_pipeline(pipeline name) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	UPDATE kafka.relay_heir SET is_accepted = true WHERE name = pipeline AND sent_lsn IS NULL;
+	UPDATE kafka.relay_heir h SET is_accepted = true WHERE name = pipeline AND kafka.relay_awaits(h);
 	IF NOT FOUND THEN
 		RAISE 'the relay does not wait for a pipeline "%"', pipeline USING ERRCODE = 'undefined_object',
 			HINT = 'The view kafka.relays says what the relay waits for.';
@@ -503,8 +503,11 @@ REVOKE ALL ON FUNCTION kafka.relay_add_inherited(jsonb) FROM PUBLIC;
 CREATE FUNCTION kafka.relay_adopt(notes jsonb, shapes jsonb, confirmed pg_lsn, described pg_lsn, history text,
 	timelines text)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	other jsonb;
 BEGIN
 	INSERT INTO kafka.relay_lost_note SELECT n -> 'note', NOT n ? 'until' FROM jsonb_array_elements(notes) n;
+	DELETE FROM kafka.relay_heir;
 	INSERT INTO kafka.relay_heir (name)
 	SELECT note ->> 'pipeline' FROM kafka.relay_lost_note WHERE is_current AND note ->> 'is' = 'pipeline';
 	IF NOT FOUND AND NOT notes @> '[{"note": {"confirm": "kafka"}}]' THEN
@@ -513,12 +516,24 @@ BEGIN
 			USING DETAIL = 'The first new pipeline sends all that the slot has, and hides only what its options say.',
 			HINT = 'Give that pipeline all masks and filters, also for the columns that were renamed.';
 	END IF;
+	IF confirmed = described THEN
+		RAISE WARNING 'the source has lost the relay''s slot, so the stream begins now'
+			USING DETAIL = 'Each table gets the warning "skipped" for the changes in between.';
+	END IF;
+	SELECT jsonb_object_agg(key, value) INTO other FROM kafka.relay r, kafka.relay_lost_note, jsonb_each(note)
+	WHERE is_current AND note ->> 'is' = 'relay' AND key IN ('confirm', 'store') AND value <> to_jsonb(r) -> key;
+	IF other IS NOT NULL THEN
+		RAISE WARNING 'the lost relay had the options %, unlike this one', other USING HINT =
+			format('To keep them, CALL kafka.alter_relay(%L, options => %L).', (SELECT name FROM kafka.relay), other);
+	END IF;
 	UPDATE kafka.relay SET heartbeat = jsonb_build_object('proven', history), adoption = jsonb_build_object(
 		'confirmed', confirmed, 'described', described, 'trusted',
 			kafka.relay_find_trusted(history, timelines, described));
 	UPDATE kafka.relay_table
 	SET adopted_shape = shapes -> source_oid::text, is_supplied = true, is_switching = is_stored, is_empty = false,
 		has_unseen_rows = true;
+	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"new": true}'
+	WHERE source_oid NOT IN (SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE note ->> 'is' = 'copy');
 	UPDATE kafka.relay_table
 	SET filled = true, doubt = 'the relay has replaced a lost one', doubt_kind = 'refill', had_wrong_rows = false,
 		trusted_membership = (description ->> 'membership')::oid
@@ -623,16 +638,30 @@ COMMENT ON FUNCTION kafka.relay_are_both_empty(regclass, jsonb) IS
 'internal: whether a table has changed its publication while it and its copy were empty';
 REVOKE ALL ON FUNCTION kafka.relay_are_both_empty(regclass, jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_awaits(heir kafka.relay_heir) RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (SELECT FROM kafka.relay WHERE NOT adoption ? 'streams')
+		AND (heir.sent_lsn IS NULL OR heir.pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline))
+$$;
+COMMENT ON FUNCTION kafka.relay_awaits(kafka.relay_heir) IS 'internal: whether the stream waits for a pipeline';
+REVOKE ALL ON FUNCTION kafka.relay_awaits(kafka.relay_heir) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	p kafka.pipeline := (SELECT r FROM kafka.pipeline r WHERE pipeline_id = id);
 	lost jsonb := (SELECT note FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current);
+	awaited name := (SELECT min(name::text) FROM kafka.relay_heir h
+		WHERE kafka.relay_awaits(h) AND name NOT IN (SELECT name FROM kafka.pipeline));
 	wait record;
 BEGIN
-	UPDATE kafka.relay_heir SET pipeline_id = id, name = p.name, is_accepted = false
-	WHERE coalesce(name, p.name) = p.name AND sent_lsn IS NULL;
-	IF NOT FOUND THEN
+	UPDATE kafka.relay_heir h SET pipeline_id = id, name = p.name, is_accepted = false, sent_lsn = NULL
+	WHERE coalesce(name, p.name) = p.name AND kafka.relay_awaits(h);
+	IF NOT FOUND AND awaited IS NOT NULL THEN
+		RAISE 'the lost relay had no pipeline "%"', p.name USING ERRCODE = 'object_not_in_prerequisite_state',
+			DETAIL = 'Under another name a pipeline would repeat changes, and lack the former masks.',
+			HINT = format('First create pipeline "%1$s", or SELECT kafka.forget_lost_pipeline(%1$L).', awaited);
+	ELSIF NOT FOUND THEN
 		RETURN false;
 	ELSIF NOT pg_has_role(p.owner, 'kafka_relay', 'USAGE') THEN
 		RAISE 'permission denied to continue pipeline "%" of the lost relay', p.name
@@ -645,6 +674,7 @@ BEGIN
 	SET progress_topic = lost ->> 'progress_topic', prefix = lost ->> 'prefix',
 		pool_size = (lost -> 'pool_size')::integer
 	WHERE pipeline_id = id AND lost IS NOT NULL;
+	PERFORM kafka.relay_inherit_topics(id);
 	wait := kafka.relay_check_heir(p);
 	IF wait.reason IS NOT NULL THEN
 		RAISE WARNING 'pipeline "%" %', p.name, wait.reason USING HINT = wait.hint;
@@ -1115,24 +1145,24 @@ REVOKE ALL ON FUNCTION kafka.relay_difference(text) FROM PUBLIC;
 CREATE FUNCTION kafka.relay_digest_options(options jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_object_agg(key, md5(value)), '{}') FROM jsonb_each_text(options)
-	WHERE key = ANY ('{add_fields, add_headers, bare_key, bigints, binaries, column_defaults, column_rules, conventions,
-		decimals, default_key, deletes, envelope, format, hstores, intervals, json, key, key_format, key_schemas,
-		operations, outbox, partition_by, rename, route, scalars, schemas, source_name, subject_strategy, times,
-		tombstones, unknown_types}')
+	WHERE key = ANY ('{
+		add_fields, add_headers, bare_key, bigints, binaries, column_defaults, column_rules, confluent_decimal,
+		context_headers, conventions, decimals, default_key, deletes, envelope, event_type_header, format, hstores,
+		intervals, json, key, key_format, key_schemas, metadata_headers, operations, outbox, partition_by, rename,
+		route, scalars, schema_names, schemas, snapshot_metadata, source_name, subject_strategy, times, toast, tombstones,
+		topic_prefix, transaction_metadata, unknown_types}')
 $$;
 COMMENT ON FUNCTION kafka.relay_digest_options(jsonb) IS 'internal: the options that a successor must have too';
 REVOKE ALL ON FUNCTION kafka.relay_digest_options(jsonb) FROM PUBLIC;
 
-CREATE FUNCTION kafka.relay_digest_shape(d jsonb) RETURNS text
+CREATE FUNCTION kafka.relay_digest_shape(d jsonb, last_column jsonb) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT md5(concat(d -> 'schema', d -> 'name', d -> 'file', d -> 'columns', d -> 'primary_key',
-		d -> 'identity_index',
-		d -> 'parents', d -> 'membership', ARRAY(
-			SELECT (SELECT description -> 'digest' FROM kafka.relay_type WHERE source_oid = id::bigint::oid)
-			FROM jsonb_path_query(d, '$.columns.type.oid') id)))
+	SELECT md5(concat(d -> 'file', d -> 'primary_key', d -> 'identity_index', d -> 'parents', d -> 'membership', ARRAY(
+		SELECT (c -> 'number', c -> 'name', c -> 'type') FROM jsonb_array_elements(d -> 'columns') c
+		WHERE c -> 'number' <= last_column OR c ? 'missing')))
 $$;
-COMMENT ON FUNCTION kafka.relay_digest_shape(jsonb) IS 'internal: the digest by which a successor finds migrations';
-REVOKE ALL ON FUNCTION kafka.relay_digest_shape(jsonb) FROM PUBLIC;
+COMMENT ON FUNCTION kafka.relay_digest_shape(jsonb, jsonb) IS 'internal: the digest that shows a migration';
+REVOKE ALL ON FUNCTION kafka.relay_digest_shape(jsonb, jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_discard_rows(copy regclass) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = 200 SET deadlock_timeout = 20 AS $$
@@ -1290,10 +1320,10 @@ DECLARE
 		WHEN sent > (adoption ->> 'trusted')::pg_lsn
 			THEN 'the source has lost transactions that the lost relay had sent'
 		WHEN sent < (adoption ->> 'confirmed')::pg_lsn
-			THEN 'the lost relay had taken transactions from its slot that Kafka may lack' END;
+			THEN 'the slot of its lost relay no longer has transactions that Kafka may lack' END;
 BEGIN
 	-- Calls such as set_table() have only restored the lost pipeline's definition.
-	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind IN ('redefined', 'replaced', 'sent_otherwise')
+	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind IN ('redefined', 'sent_otherwise')
 		AND NOT (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = id);
 	PERFORM kafka.relay_warn(id, root, kind, why, members) FROM kafka.relay_list_first_warnings(p, gap);
 	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox)
@@ -1335,8 +1365,11 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	t kafka.relay_table := (SELECT r FROM kafka.relay_table r WHERE source_oid = (relation ->> 'oid')::oid);
 BEGIN
-	IF (kafka.relay_has_identity(t.description, relation) AND t.adopted_shape -> 'columns' = to_jsonb(ARRAY(
-		SELECT c - 'key' - 'nullable' FROM jsonb_array_elements(relation -> 'columns') c))) IS NOT TRUE
+	IF kafka.relay_has_identity(t.description, relation) IS NOT TRUE OR EXISTS (
+		SELECT FROM ROWS FROM (jsonb_array_elements(relation -> 'columns'),
+			jsonb_array_elements(t.adopted_shape -> 'columns')) c (old, new)
+		WHERE coalesce((old -> 'name', old -> 'type') = (new -> 'name', new -> 'type'), new -> 'optional' = 'true')
+			IS NOT TRUE)
 	THEN
 		RETURN false;
 	ELSIF t.adopted_shape -> 'replaced' <> 'true' THEN
@@ -1953,7 +1986,7 @@ COMMENT ON FUNCTION kafka.relay_infer_columns(jsonb, jsonb, jsonb, jsonb, text[]
 'internal: the columns of a Relation message, as in a description';
 
 CREATE FUNCTION kafka.relay_inherit_masks(p kafka.pipeline) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET client_min_messages = warning AS $$
 DECLARE
 	t record;
 BEGIN
@@ -1964,6 +1997,9 @@ BEGIN
 		BEGIN
 			PERFORM kafka.set_table(p.name, t.root, jsonb_build_object('mask', t.own || t.masks));
 			PERFORM kafka.relay_keep_masks(p.pipeline_id, t.root, t.masks);
+			UPDATE kafka.warning
+			SET reason = format('table %s keeps the masks %s of the lost pipeline', t.root, t.masks)
+			WHERE pipeline_id = p.pipeline_id AND "table" = t.root AND kind = 'kept_hidden';
 		EXCEPTION WHEN OTHERS THEN
 			RAISE WARNING 'table % cannot get the masks of the lost pipeline', t.root USING DETAIL = SQLERRM;
 		END;
@@ -2034,6 +2070,26 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_is_row_used(regclass) IS 'internal: whether anything has the row type of a copy';
 REVOKE ALL ON FUNCTION kafka.relay_is_row_used(regclass) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_judge_new_tables(message jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	d jsonb;
+	copy regclass;
+BEGIN
+	FOR d IN SELECT jsonb_array_elements(kafka.relay_expand_siblings(message) -> 'descriptions') LOOP
+		UPDATE kafka.relay_table SET adopted_shape = adopted_shape - 'new'
+		WHERE source_oid = (d ->> 'oid')::oid AND adopted_shape ? 'new' RETURNING "table" INTO copy;
+		CONTINUE WHEN NOT FOUND OR d ? 'partitioning' OR (d ? 'empty' AND d ?| '{membership, inserts_published}');
+		PERFORM kafka.relay_warn(pipeline_id, copy, 'skipped',
+			format('%s has come with rows while its relay was lost', copy), '{}')
+		FROM kafka.relay_heir JOIN kafka.pipeline_table USING (pipeline_id)
+		WHERE options ->> 'route' = 'outbox'
+			AND "table" IN (SELECT l.copy FROM kafka.relay_list_line(d -> 'oid', '{}') l);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_judge_new_tables(jsonb) IS 'internal: warns of old events in new tables';
+REVOKE ALL ON FUNCTION kafka.relay_judge_new_tables(jsonb) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_keep_bounds(outcome jsonb) RETURNS text[]
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -2050,7 +2106,11 @@ CREATE FUNCTION kafka.relay_list_debts(p kafka.pipeline, OUT copy regclass, OUT 
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT copy, root, note, o.options ->> 'route' = 'outbox' IS TRUE, is_leaf,
 		is_leaf AND coalesce(note ? 'unfinished', p.options ->> 'snapshot' = 'initial', false),
-		note ->> 'shape' <> kafka.relay_digest_shape(t.description)
+		note ->> 'shape' <> kafka.relay_digest_shape(t.description, note -> 'last_column')
+			OR EXISTS (SELECT FROM jsonb_path_query(t.description, '$.columns.type.oid') type WHERE type = ANY (ARRAY(
+				SELECT n.note -> 'oid'
+				FROM kafka.relay_lost_note n JOIN kafka.relay_type y ON y.source_oid = (n.note ->> 'oid')::oid
+				WHERE n.is_current AND n.note ->> 'is' = 'type' AND NOT y.description @> (n.note -> 'parts'))))
 	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table t ON t."table" = copy
 		LEFT JOIN kafka.relay_list_lost(p.name, 'copy') ON id = t.source_oid AND is_current AND note ? 'root'
 		LEFT JOIN kafka.pipeline_table o ON o.pipeline_id = p.pipeline_id AND o."table" = root,
@@ -2143,7 +2203,16 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 		UNION ALL
 		SELECT 3, root, CASE WHEN is_outbox THEN 'skipped' ELSE 'rows_missing' END,
 			'its snapshot had not ended when its relay was lost', CASE WHEN NOT is_outbox THEN copy END
-		FROM debts WHERE owes_rows AND (is_outbox OR note IS NOT NULL)
+		FROM debts JOIN kafka.relay_table ON "table" = copy
+		WHERE owes_rows AND (note IS NOT NULL OR (is_outbox AND NOT adopted_shape ? 'new'))
+		UNION ALL
+		SELECT 3, root, 'renamed', format('it had the topic %s when its relay was lost', pair.lost -> 'topic'), NULL
+		FROM kafka.relay_pair_tables(p) pair
+		WHERE is_current AND own -> 'oid' = pair.lost -> 'oid' AND own -> 'topic' <> pair.lost -> 'topic'
+		UNION ALL
+		SELECT 3, root, 'replaced', 'its topic has records, although the lost pipeline did not send it', NULL
+		FROM debts JOIN kafka.published() s ON s."table" = copy JOIN kafka.written_topic USING (pipeline_id, topic)
+		WHERE pipeline_id = p.pipeline_id AND note IS NULL
 		UNION ALL
 		SELECT 4, root, 'skipped', 'its relay was lost amid a comparison', NULL FROM debts WHERE note ? 'doubted'
 		UNION ALL
@@ -2196,7 +2265,12 @@ REVOKE ALL ON FUNCTION kafka.relay_list_lost_masks(kafka.pipeline) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_list_notes() RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
-	SELECT jsonb_build_object('is', 'relay', 'history', heartbeat -> 'proven', 'confirm', confirm) FROM kafka.relay
+	SELECT jsonb_build_object('is', 'relay', 'history', heartbeat -> 'proven', 'confirm', confirm, 'store', store)
+	FROM kafka.relay
+	UNION ALL
+	SELECT jsonb_build_object('is', 'type', 'oid', source_oid::bigint, 'parts',
+		jsonb_strip_nulls(jsonb_build_object('labels', description -> 'labels', 'columns', description -> 'columns')))
+	FROM kafka.relay_type WHERE description ?| '{labels, columns}'
 	UNION ALL
 	SELECT note || jsonb_build_object('pipeline', p.name)
 	FROM kafka.pipeline p JOIN kafka.pipeline_state s USING (pipeline_id), LATERAL (
@@ -2255,6 +2329,15 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_list_roots(integer) IS 'internal: as which table a pipeline sends each copy';
 REVOKE ALL ON FUNCTION kafka.relay_list_roots(integer) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_list_supplied(id integer) RETURNS SETOF regclass
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT "table" FROM kafka.relay_supply
+	WHERE pipeline_id = id AND NOT by_keys AND NOT is_refused
+		AND ended_at <= (SELECT max(end_lsn) FROM kafka.checkpoint WHERE pipeline_id = id AND state = 'committed')
+$$;
+COMMENT ON FUNCTION kafka.relay_list_supplied(integer) IS 'internal: the supplied snapshots that Kafka has whole';
+REVOKE ALL ON FUNCTION kafka.relay_list_supplied(integer) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_list_uncertain(relation jsonb, numbers integer[], earlier jsonb, later jsonb, hidden text[],
 	has_triggers boolean)
@@ -2347,11 +2430,13 @@ REVOKE ALL ON FUNCTION kafka.relay_needs_old_rows(kafka.relay_table) FROM PUBLIC
 CREATE FUNCTION kafka.relay_note_copies(p kafka.pipeline) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'copy', 'oid', t.source_oid::bigint, 'name', copy::text,
-		'root', r.source_oid::bigint, 'shape', kafka.relay_digest_shape(t.description),
+		'root', r.source_oid::bigint, 'last_column', t.description -> 'last_column',
+		'shape', kafka.relay_digest_shape(t.description, t.description -> 'last_column'),
 		'unfinished', nullif(root IS NOT NULL AND NOT t.description ? 'partitioning'
 			AND t.description -> 'logged' = 'true'
 			AND ((p.options ->> 'snapshot' = 'initial' AND (NOT t.filled OR s."table" IS NULL))
-				OR (s."table" IS NOT NULL AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0)
+				OR (s."table" IS NOT NULL AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
+					AND (s.number IS NULL OR copy NOT IN (SELECT kafka.relay_list_supplied(p.pipeline_id))))
 				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
 		'doubted', nullif((t.doubt IS NOT NULL AND t.doubt_kind > 'refill'
 				AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')))
@@ -2642,7 +2727,8 @@ CREATE FUNCTION kafka.relay_stamp_notes() RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN md5(concat(
-		(SELECT (heartbeat -> 'proven', confirm) FROM kafka.relay),
+		(SELECT (heartbeat -> 'proven', confirm, store) FROM kafka.relay),
+		ARRAY(SELECT (pipeline_id, kafka.relay_list_supplied(pipeline_id)) FROM kafka.pipeline ORDER BY 1),
 		ARRAY(SELECT (pipeline_id, started, prefix, pool_size) FROM kafka.pipeline_state ORDER BY 1),
 		ARRAY(SELECT DISTINCT (pipeline_id, "table") FROM kafka.relay_wanted ORDER BY 1),
 		(SELECT sum(hashtextextended(xmin::text, 0)) FROM (
@@ -2726,7 +2812,8 @@ BEGIN
 			ELSE 'Create the pipeline with its former options.' || coalesce(' To go on without it, '
 				'SELECT kafka.forget_lost_pipeline(' || quote_literal(h.name) || ').', '') END
 	INTO reason, hint
-	FROM kafka.relay_heir h LEFT JOIN kafka.pipeline p USING (pipeline_id) WHERE sent_lsn IS NULL ORDER BY h.name;
+	FROM kafka.relay_heir h LEFT JOIN kafka.pipeline p USING (pipeline_id)
+	WHERE kafka.relay_awaits(h) ORDER BY h.name;
 	IF FOUND THEN
 		RETURN;
 	ELSIF NOT r.adoption ? 'streams' THEN

@@ -341,8 +341,8 @@ leave_source(const TkRelay *relay)
 	if (OidIsValid(relay->subscription))
 		stop_subscription(relay);
 
-	/* After an adoption that has failed, the slot is needed for the next attempt. */
-	return relay->adopts && !relay->created ? NULL : tk_try_subtransaction(remove_from_source, (void *) relay);
+	/* After an adoption that has not ended, the slot is needed for the next attempt. */
+	return relay->adopts ? NULL : tk_try_subtransaction(remove_from_source, (void *) relay);
 }
 
 static void
@@ -360,8 +360,8 @@ remove_own_objects(const TkRelay *relay)
 	if (OidIsValid(tk_own_table("relay_supply")))
 	{
 		(void) tk_relay_query("DELETE FROM kafka.relay_supply; DELETE FROM kafka.relay_wanted; "
-							  "DELETE FROM kafka.relay_lost_note; DELETE FROM kafka.relay_heir WHERE sent_lsn IS NULL "
-							  "OR pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline)", TK_NO_ARGS);
+							  "DELETE FROM kafka.relay_lost_note; DELETE FROM kafka.relay_heir h WHERE NOT EXISTS "
+							  "(SELECT FROM kafka.pipeline p WHERE p.pipeline_id = h.pipeline_id)", TK_NO_ARGS);
 		tk_wipe_if_empty("relay_supply");
 		tk_wipe_if_empty("relay_wanted");
 	}
@@ -372,11 +372,19 @@ remove_own_objects(const TkRelay *relay)
 void
 tk_remove_relay(const TkRelay *relay)
 {
-	const ErrorData *error = leave_source(relay);
+	const char *heir = tk_text_at(tk_relay_query("SELECT name FROM kafka.pipeline", TK_NO_ARGS), 0, 0);
+	const ErrorData *error;
 
-	if (error != NULL)
+	/* Without its relay an heir would overwrite the source's position in its progress record. */
+	if (relay->adopts && heir != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
+				 errmsg("cannot drop relay \"%s\" amid its adoption while it has pipelines", relay->name),
+				 errhint("First CALL kafka.drop_pipeline(%s).", quote_literal_cstr(heir))));
+	if ((error = leave_source(relay)) != NULL || relay->adopts)
 		ereport(WARNING,
-				(errmsg("relay \"%s\" could not be removed from its source: %s", relay->name, error->message),
+				(errmsg("relay \"%s\" could not be removed from its source: %s", relay->name,
+						error != NULL ? error->message : "the adopted slot has changes for another attempt"),
 				 errdetail("While the source has the replication slot \"%s\", it keeps all WAL.", relay->prefix),
 				 errhint("Unless another server runs this relay, run this in the source's database: %s",
 						 tk_propose_removal(relay))));

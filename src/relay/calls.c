@@ -392,7 +392,7 @@ tell_of_heirs(const char *name)
 												  TK_NO_ARGS), 0, 0);
 
 	ereport(NOTICE,
-			(errmsg("relay \"%s\" has adopted the slot of the lost relay", name),
+			(errmsg("relay \"%s\" has taken the place of the lost relay", name),
 			 heirs != NULL ? errhint("It waits until you create these pipelines with their former options: %s", heirs) :
 			 0));
 }

@@ -54,36 +54,22 @@ pause_briefly(long ms)
 }
 
 /* An heir takes any progress record for its own, so it must be sure that its relay has not been replaced in turn. */
-static void
-await_notes(void)
+void
+tk_await_notes(void)
 {
 	const TkRelayed *relayed = tk_pipeline->relayed;
 	int64		since_us = tk_now_us();
 	int64		give_up = tk_deadline_in(NOTES_PATIENCE_MS);
 	TkNotesState state;
 
+	if (relayed == NULL)
+		return;
 	while ((state = tk_relay_notes_hook(since_us)) <= TK_NOTES_PENDING &&
 		   (relayed->inherits || ((relayed->confirms || state == TK_NOTES_UNKNOWN) && tk_ms_until(give_up) > 0)))
 		pause_briefly(POLL_MS);
 	if (state == TK_NOTES_OF_SUCCESSOR)
 		tk_stop_sticky(TK_STATE_FENCED, "Shut this server down, because the other relay continues the pipeline.",
 					   "another relay has adopted the slot at the source");
-}
-
-void
-tk_prepare_relayed(void)
-{
-	static TkStatement inherit = {"SELECT kafka.relay_inherit_topics($1)", 1, {INT4OID}, NULL};
-	Datum		id = Int32GetDatum(tk_pipeline->definition->pipeline_id);
-
-	if (tk_pipeline->relayed == NULL)
-		return;
-	await_notes();
-	if (!tk_pipeline->relayed->inherits || tk_pipeline->slot_created)
-		return;
-	tk_catalog_begin();
-	(void) tk_execute(&inherit, &id, NULL, false);
-	(void) tk_catalog_commit();
 }
 
 /* Each change of the pipeline's options restarts the worker, which then looks again. */
@@ -137,7 +123,7 @@ tk_begin_relayed(void)
 			relayed->source_lsn = DatumGetLSN(tk_get_value(row, "remote_lsn"));
 	}
 	(void) tk_catalog_commit();
-	await_notes();
+	tk_await_notes();
 }
 
 /* Such a checkpoint has only its progress record. */

@@ -7,8 +7,8 @@
 
 #include "postgres.h"
 
-/* Before recovery: stops the pipeline if its relay has been replaced, and gives an heir its topics. */
-extern void tk_prepare_relayed(void);
+/* Before recovery: stops the pipeline if its relay has been replaced. */
+extern void tk_await_notes(void);
 
 /* After recovery: continues a lost pipeline, and has the source's notes brought up to date. */
 extern void tk_begin_relayed(void);

@@ -445,7 +445,7 @@ tk_pipeline_main(Datum arg)
 		{
 			tk_churn_start();
 			tk_restore_connector_slot();
-			tk_prepare_relayed();
+			tk_await_notes();
 			tk_recover();
 			tk_begin_relayed();
 			if (!tk_wait_for_offset())

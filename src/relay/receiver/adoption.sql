@@ -18,8 +18,11 @@ COMMENT ON FUNCTION kafka.relay_find_trusted(text, text, pg_lsn) IS 'internal: w
 CREATE FUNCTION kafka.relay_adopt(notes jsonb, shapes jsonb, confirmed pg_lsn, described pg_lsn, history text,
 	timelines text)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	other jsonb;
 BEGIN
 	INSERT INTO kafka.relay_lost_note SELECT n -> 'note', NOT n ? 'until' FROM jsonb_array_elements(notes) n;
+	DELETE FROM kafka.relay_heir;
 	INSERT INTO kafka.relay_heir (name)
 	SELECT note ->> 'pipeline' FROM kafka.relay_lost_note WHERE is_current AND note ->> 'is' = 'pipeline';
 	IF NOT FOUND AND NOT notes @> '[{"note": {"confirm": "kafka"}}]' THEN
@@ -28,18 +31,38 @@ BEGIN
 			USING DETAIL = 'The first new pipeline sends all that the slot has, and hides only what its options say.',
 			HINT = 'Give that pipeline all masks and filters, also for the columns that were renamed.';
 	END IF;
+	IF confirmed = described THEN
+		RAISE WARNING 'the source has lost the relay''s slot, so the stream begins now'
+			USING DETAIL = 'Each table gets the warning "skipped" for the changes in between.';
+	END IF;
+	SELECT jsonb_object_agg(key, value) INTO other FROM kafka.relay r, kafka.relay_lost_note, jsonb_each(note)
+	WHERE is_current AND note ->> 'is' = 'relay' AND key IN ('confirm', 'store') AND value <> to_jsonb(r) -> key;
+	IF other IS NOT NULL THEN
+		RAISE WARNING 'the lost relay had the options %, unlike this one', other USING HINT =
+			format('To keep them, CALL kafka.alter_relay(%L, options => %L).', (SELECT name FROM kafka.relay), other);
+	END IF;
 	UPDATE kafka.relay SET heartbeat = jsonb_build_object('proven', history), adoption = jsonb_build_object(
 		'confirmed', confirmed, 'described', described, 'trusted',
 			kafka.relay_find_trusted(history, timelines, described));
 	UPDATE kafka.relay_table
 	SET adopted_shape = shapes -> source_oid::text, is_supplied = true, is_switching = is_stored, is_empty = false,
 		has_unseen_rows = true;
+	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"new": true}'
+	WHERE source_oid NOT IN (SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE note ->> 'is' = 'copy');
 	UPDATE kafka.relay_table
 	SET filled = true, doubt = 'the relay has replaced a lost one', doubt_kind = 'refill', had_wrong_rows = false,
 		trusted_membership = (description ->> 'membership')::oid
 	WHERE doubt IS NOT NULL AND obstacle IS NULL AND description ? 'membership';
 END $$;
 COMMENT ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) IS 'internal: begins an adoption';
+
+-- Until the stream begins, an heir may be dropped and created again.
+CREATE FUNCTION kafka.relay_awaits(heir kafka.relay_heir) RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (SELECT FROM kafka.relay WHERE NOT adoption ? 'streams')
+		AND (heir.sent_lsn IS NULL OR heir.pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline))
+$$;
+COMMENT ON FUNCTION kafka.relay_awaits(kafka.relay_heir) IS 'internal: whether the stream waits for a pipeline';
 
 -- Starts the stream when all heirs have their positions, and ends the adoption when the stream has reached the copies'
 -- descriptions.  "reason" says what the stream waits for.
@@ -54,7 +77,8 @@ BEGIN
 			ELSE 'Create the pipeline with its former options.' || coalesce(' To go on without it, '
 				'SELECT kafka.forget_lost_pipeline(' || quote_literal(h.name) || ').', '') END
 	INTO reason, hint
-	FROM kafka.relay_heir h LEFT JOIN kafka.pipeline p USING (pipeline_id) WHERE sent_lsn IS NULL ORDER BY h.name;
+	FROM kafka.relay_heir h LEFT JOIN kafka.pipeline p USING (pipeline_id)
+	WHERE kafka.relay_awaits(h) ORDER BY h.name;
 	IF FOUND THEN
 		RETURN;
 	ELSIF NOT r.adoption ? 'streams' THEN
@@ -68,13 +92,17 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_tend_adoption(pg_lsn) IS 'internal: takes the next step of an adoption';
 
 -- Can the changes after this Relation message be read by today's description, without revealing a hidden column?
+-- The message may lack the last columns if older rows have null there.  The tap finds the values that are too long.
 CREATE FUNCTION kafka.relay_fits_backlog(relation jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	t kafka.relay_table := (SELECT r FROM kafka.relay_table r WHERE source_oid = (relation ->> 'oid')::oid);
 BEGIN
-	IF (kafka.relay_has_identity(t.description, relation) AND t.adopted_shape -> 'columns' = to_jsonb(ARRAY(
-		SELECT c - 'key' - 'nullable' FROM jsonb_array_elements(relation -> 'columns') c))) IS NOT TRUE
+	IF kafka.relay_has_identity(t.description, relation) IS NOT TRUE OR EXISTS (
+		SELECT FROM ROWS FROM (jsonb_array_elements(relation -> 'columns'),
+			jsonb_array_elements(t.adopted_shape -> 'columns')) c (old, new)
+		WHERE coalesce((old -> 'name', old -> 'type') = (new -> 'name', new -> 'type'), new -> 'optional' = 'true')
+			IS NOT TRUE)
 	THEN
 		RETURN false;
 	ELSIF t.adopted_shape -> 'replaced' <> 'true' THEN
@@ -110,3 +138,24 @@ BEGIN
 	RETURN (SELECT coalesce(min(sent_lsn), 'FFFFFFFF/FFFFFFFF') FROM kafka.relay_heir WHERE sent_lsn > commit_lsn);
 END $$;
 COMMENT ON FUNCTION kafka.relay_warn_of_backlog(jsonb, pg_lsn) IS 'internal: warns of old changes that are left out';
+
+-- An heir sends no snapshot of an outbox.  So a table that is newer than the notes must have been empty when the source
+-- first described it, as a new partition usually is.
+CREATE FUNCTION kafka.relay_judge_new_tables(message jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	d jsonb;
+	copy regclass;
+BEGIN
+	FOR d IN SELECT jsonb_array_elements(kafka.relay_expand_siblings(message) -> 'descriptions') LOOP
+		UPDATE kafka.relay_table SET adopted_shape = adopted_shape - 'new'
+		WHERE source_oid = (d ->> 'oid')::oid AND adopted_shape ? 'new' RETURNING "table" INTO copy;
+		CONTINUE WHEN NOT FOUND OR d ? 'partitioning' OR (d ? 'empty' AND d ?| '{membership, inserts_published}');
+		PERFORM kafka.relay_warn(pipeline_id, copy, 'skipped',
+			format('%s has come with rows while its relay was lost', copy), '{}')
+		FROM kafka.relay_heir JOIN kafka.pipeline_table USING (pipeline_id)
+		WHERE options ->> 'route' = 'outbox'
+			AND "table" IN (SELECT l.copy FROM kafka.relay_list_line(d -> 'oid', '{}') l);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_judge_new_tables(jsonb) IS 'internal: warns of old events in new tables';

@@ -52,7 +52,7 @@ COMMENT ON FUNCTION kafka.relay_list_lost_masks(kafka.pipeline) IS
 
 -- A mask that set_table() refuses remains a difference, for which the pipeline waits.
 CREATE FUNCTION kafka.relay_inherit_masks(p kafka.pipeline) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET client_min_messages = warning AS $$
 DECLARE
 	t record;
 BEGIN
@@ -63,6 +63,9 @@ BEGIN
 		BEGIN
 			PERFORM kafka.set_table(p.name, t.root, jsonb_build_object('mask', t.own || t.masks));
 			PERFORM kafka.relay_keep_masks(p.pipeline_id, t.root, t.masks);
+			UPDATE kafka.warning
+			SET reason = format('table %s keeps the masks %s of the lost pipeline', t.root, t.masks)
+			WHERE pipeline_id = p.pipeline_id AND "table" = t.root AND kind = 'kept_hidden';
 		EXCEPTION WHEN OTHERS THEN
 			RAISE WARNING 'table % cannot get the masks of the lost pipeline', t.root USING DETAIL = SQLERRM;
 		END;
@@ -129,11 +132,17 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	p kafka.pipeline := (SELECT r FROM kafka.pipeline r WHERE pipeline_id = id);
 	lost jsonb := (SELECT note FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current);
+	awaited name := (SELECT min(name::text) FROM kafka.relay_heir h
+		WHERE kafka.relay_awaits(h) AND name NOT IN (SELECT name FROM kafka.pipeline));
 	wait record;
 BEGIN
-	UPDATE kafka.relay_heir SET pipeline_id = id, name = p.name, is_accepted = false
-	WHERE coalesce(name, p.name) = p.name AND sent_lsn IS NULL;
-	IF NOT FOUND THEN
+	UPDATE kafka.relay_heir h SET pipeline_id = id, name = p.name, is_accepted = false, sent_lsn = NULL
+	WHERE coalesce(name, p.name) = p.name AND kafka.relay_awaits(h);
+	IF NOT FOUND AND awaited IS NOT NULL THEN
+		RAISE 'the lost relay had no pipeline "%"', p.name USING ERRCODE = 'object_not_in_prerequisite_state',
+			DETAIL = 'Under another name a pipeline would repeat changes, and lack the former masks.',
+			HINT = format('First create pipeline "%1$s", or SELECT kafka.forget_lost_pipeline(%1$L).', awaited);
+	ELSIF NOT FOUND THEN
 		RETURN false;
 	ELSIF NOT pg_has_role(p.owner, 'kafka_relay', 'USAGE') THEN
 		RAISE 'permission denied to continue pipeline "%" of the lost relay', p.name
@@ -146,6 +155,7 @@ BEGIN
 	SET progress_topic = lost ->> 'progress_topic', prefix = lost ->> 'prefix',
 		pool_size = (lost -> 'pool_size')::integer
 	WHERE pipeline_id = id AND lost IS NOT NULL;
+	PERFORM kafka.relay_inherit_topics(id);
 	wait := kafka.relay_check_heir(p);
 	IF wait.reason IS NOT NULL THEN
 		RAISE WARNING 'pipeline "%" %', p.name, wait.reason USING HINT = wait.hint;
@@ -154,8 +164,6 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_begin_heir(integer) IS 'internal: lets a new pipeline continue a lost one';
 
--- The worker calls this before its first recovery.  In create_pipeline() the topics would look like those of other
--- tables.
 CREATE FUNCTION kafka.relay_inherit_topics(id integer) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -179,7 +187,11 @@ CREATE FUNCTION kafka.relay_list_debts(p kafka.pipeline, OUT copy regclass, OUT 
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT copy, root, note, o.options ->> 'route' = 'outbox' IS TRUE, is_leaf,
 		is_leaf AND coalesce(note ? 'unfinished', p.options ->> 'snapshot' = 'initial', false),
-		note ->> 'shape' <> kafka.relay_digest_shape(t.description)
+		note ->> 'shape' <> kafka.relay_digest_shape(t.description, note -> 'last_column')
+			OR EXISTS (SELECT FROM jsonb_path_query(t.description, '$.columns.type.oid') type WHERE type = ANY (ARRAY(
+				SELECT n.note -> 'oid'
+				FROM kafka.relay_lost_note n JOIN kafka.relay_type y ON y.source_oid = (n.note ->> 'oid')::oid
+				WHERE n.is_current AND n.note ->> 'is' = 'type' AND NOT y.description @> (n.note -> 'parts'))))
 	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table t ON t."table" = copy
 		LEFT JOIN kafka.relay_list_lost(p.name, 'copy') ON id = t.source_oid AND is_current AND note ? 'root'
 		LEFT JOIN kafka.pipeline_table o ON o.pipeline_id = p.pipeline_id AND o."table" = root,
@@ -207,7 +219,16 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 		UNION ALL
 		SELECT 3, root, CASE WHEN is_outbox THEN 'skipped' ELSE 'rows_missing' END,
 			'its snapshot had not ended when its relay was lost', CASE WHEN NOT is_outbox THEN copy END
-		FROM debts WHERE owes_rows AND (is_outbox OR note IS NOT NULL)
+		FROM debts JOIN kafka.relay_table ON "table" = copy
+		WHERE owes_rows AND (note IS NOT NULL OR (is_outbox AND NOT adopted_shape ? 'new'))
+		UNION ALL
+		SELECT 3, root, 'renamed', format('it had the topic %s when its relay was lost', pair.lost -> 'topic'), NULL
+		FROM kafka.relay_pair_tables(p) pair
+		WHERE is_current AND own -> 'oid' = pair.lost -> 'oid' AND own -> 'topic' <> pair.lost -> 'topic'
+		UNION ALL
+		SELECT 3, root, 'replaced', 'its topic has records, although the lost pipeline did not send it', NULL
+		FROM debts JOIN kafka.published() s ON s."table" = copy JOIN kafka.written_topic USING (pipeline_id, topic)
+		WHERE pipeline_id = p.pipeline_id AND note IS NULL
 		UNION ALL
 		SELECT 4, root, 'skipped', 'its relay was lost amid a comparison', NULL FROM debts WHERE note ? 'doubted'
 		UNION ALL
@@ -236,10 +257,10 @@ DECLARE
 		WHEN sent > (adoption ->> 'trusted')::pg_lsn
 			THEN 'the source has lost transactions that the lost relay had sent'
 		WHEN sent < (adoption ->> 'confirmed')::pg_lsn
-			THEN 'the lost relay had taken transactions from its slot that Kafka may lack' END;
+			THEN 'the slot of its lost relay no longer has transactions that Kafka may lack' END;
 BEGIN
 	-- Calls such as set_table() have only restored the lost pipeline's definition.
-	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind IN ('redefined', 'replaced', 'sent_otherwise')
+	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind IN ('redefined', 'sent_otherwise')
 		AND NOT (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = id);
 	PERFORM kafka.relay_warn(id, root, kind, why, members) FROM kafka.relay_list_first_warnings(p, gap);
 	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox)

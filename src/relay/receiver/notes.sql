@@ -23,10 +23,12 @@ COMMENT ON FUNCTION kafka.relay_list_roots(integer) IS 'internal: as which table
 CREATE FUNCTION kafka.relay_digest_options(options jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_object_agg(key, md5(value)), '{}') FROM jsonb_each_text(options)
-	WHERE key = ANY ('{add_fields, add_headers, bare_key, bigints, binaries, column_defaults, column_rules, conventions,
-		decimals, default_key, deletes, envelope, format, hstores, intervals, json, key, key_format, key_schemas,
-		operations, outbox, partition_by, rename, route, scalars, schemas, source_name, subject_strategy, times,
-		tombstones, unknown_types}')
+	WHERE key = ANY ('{
+		add_fields, add_headers, bare_key, bigints, binaries, column_defaults, column_rules, confluent_decimal,
+		context_headers, conventions, decimals, default_key, deletes, envelope, event_type_header, format, hstores,
+		intervals, json, key, key_format, key_schemas, metadata_headers, operations, outbox, partition_by, rename,
+		route, scalars, schema_names, schemas, snapshot_metadata, source_name, subject_strategy, times, toast, tombstones,
+		topic_prefix, transaction_metadata, unknown_types}')
 $$;
 COMMENT ON FUNCTION kafka.relay_digest_options(jsonb) IS 'internal: the options that a successor must have too';
 
@@ -49,25 +51,35 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_note_tables(kafka.pipeline) IS 'internal: the notes on what a pipeline hides';
 
--- Returns a digest that changes with each migration after which a topic may differ from its table.
-CREATE FUNCTION kafka.relay_digest_shape(d jsonb) RETURNS text
+-- Returns a digest that changes with each migration after which a topic may differ from its table.  A column after
+-- "last_column" counts only if older rows have a value for it.
+CREATE FUNCTION kafka.relay_digest_shape(d jsonb, last_column jsonb) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT md5(concat(d -> 'schema', d -> 'name', d -> 'file', d -> 'columns', d -> 'primary_key',
-		d -> 'identity_index',
-		d -> 'parents', d -> 'membership', ARRAY(
-			SELECT (SELECT description -> 'digest' FROM kafka.relay_type WHERE source_oid = id::bigint::oid)
-			FROM jsonb_path_query(d, '$.columns.type.oid') id)))
+	SELECT md5(concat(d -> 'file', d -> 'primary_key', d -> 'identity_index', d -> 'parents', d -> 'membership', ARRAY(
+		SELECT (c -> 'number', c -> 'name', c -> 'type') FROM jsonb_array_elements(d -> 'columns') c
+		WHERE c -> 'number' <= last_column OR c ? 'missing')))
 $$;
-COMMENT ON FUNCTION kafka.relay_digest_shape(jsonb) IS 'internal: the digest by which a successor finds migrations';
+COMMENT ON FUNCTION kafka.relay_digest_shape(jsonb, jsonb) IS 'internal: the digest that shows a migration';
+
+-- Snapshots end in the order of their numbers, although Kafka may get all rows of a supplied table much earlier.
+CREATE FUNCTION kafka.relay_list_supplied(id integer) RETURNS SETOF regclass
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT "table" FROM kafka.relay_supply
+	WHERE pipeline_id = id AND NOT by_keys AND NOT is_refused
+		AND ended_at <= (SELECT max(end_lsn) FROM kafka.checkpoint WHERE pipeline_id = id AND state = 'committed')
+$$;
+COMMENT ON FUNCTION kafka.relay_list_supplied(integer) IS 'internal: the supplied snapshots that Kafka has whole';
 
 CREATE FUNCTION kafka.relay_note_copies(p kafka.pipeline) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'copy', 'oid', t.source_oid::bigint, 'name', copy::text,
-		'root', r.source_oid::bigint, 'shape', kafka.relay_digest_shape(t.description),
+		'root', r.source_oid::bigint, 'last_column', t.description -> 'last_column',
+		'shape', kafka.relay_digest_shape(t.description, t.description -> 'last_column'),
 		'unfinished', nullif(root IS NOT NULL AND NOT t.description ? 'partitioning'
 			AND t.description -> 'logged' = 'true'
 			AND ((p.options ->> 'snapshot' = 'initial' AND (NOT t.filled OR s."table" IS NULL))
-				OR (s."table" IS NOT NULL AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0)
+				OR (s."table" IS NOT NULL AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
+					AND (s.number IS NULL OR copy NOT IN (SELECT kafka.relay_list_supplied(p.pipeline_id))))
 				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
 		'doubted', nullif((t.doubt IS NOT NULL AND t.doubt_kind > 'refill'
 				AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')))
@@ -100,7 +112,12 @@ COMMENT ON FUNCTION kafka.relay_note_topics(integer) IS 'internal: the notes on 
 -- A pipeline that waits for a connector's offset has sent nothing.
 CREATE FUNCTION kafka.relay_list_notes() RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
-	SELECT jsonb_build_object('is', 'relay', 'history', heartbeat -> 'proven', 'confirm', confirm) FROM kafka.relay
+	SELECT jsonb_build_object('is', 'relay', 'history', heartbeat -> 'proven', 'confirm', confirm, 'store', store)
+	FROM kafka.relay
+	UNION ALL
+	SELECT jsonb_build_object('is', 'type', 'oid', source_oid::bigint, 'parts',
+		jsonb_strip_nulls(jsonb_build_object('labels', description -> 'labels', 'columns', description -> 'columns')))
+	FROM kafka.relay_type WHERE description ?| '{labels, columns}'
 	UNION ALL
 	SELECT note || jsonb_build_object('pipeline', p.name)
 	FROM kafka.pipeline p JOIN kafka.pipeline_state s USING (pipeline_id), LATERAL (
@@ -120,7 +137,8 @@ CREATE FUNCTION kafka.relay_stamp_notes() RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN md5(concat(
-		(SELECT (heartbeat -> 'proven', confirm) FROM kafka.relay),
+		(SELECT (heartbeat -> 'proven', confirm, store) FROM kafka.relay),
+		ARRAY(SELECT (pipeline_id, kafka.relay_list_supplied(pipeline_id)) FROM kafka.pipeline ORDER BY 1),
 		ARRAY(SELECT (pipeline_id, started, prefix, pool_size) FROM kafka.pipeline_state ORDER BY 1),
 		ARRAY(SELECT DISTINCT (pipeline_id, "table") FROM kafka.relay_wanted ORDER BY 1),
 		(SELECT sum(hashtextextended(xmin::text, 0)) FROM (

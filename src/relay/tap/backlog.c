@@ -66,3 +66,13 @@ tk_admit_from_backlog(TkStreamedTable *table, char kind, StringInfoData body)
 	table->warned_until = tk_parse_lsn(tk_text_at(next, 0, 0));
 	return false;
 }
+
+void
+tk_note_backlog_descriptions(StringInfoData body)
+{
+	LogicalRepTupleData row;
+
+	(void) logicalrep_read_insert(&body, &row);
+	tk_join_transaction();
+	(void) tk_relay_query("SELECT kafka.relay_judge_new_tables($1::jsonb)", TK_ARGS(row.colvalues[0].data));
+}

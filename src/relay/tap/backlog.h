@@ -12,4 +12,7 @@
 /* Returns whether the change fits today's copy.  Otherwise the pipelines that lack it are warned. */
 extern bool tk_admit_from_backlog(TkStreamedTable *table, char kind, StringInfoData body);
 
+/* Takes the INSERT of a message that has descriptions. */
+extern void tk_note_backlog_descriptions(StringInfoData body);
+
 #endif							/* TK_RELAY_TAP_BACKLOG_H */

@@ -82,6 +82,12 @@ check_last_change(void)
 	(void) tk_fit_change(table, unchecked.kind, unchecked.body);
 }
 
+static bool
+has_descriptions(TkStreamMessage message)
+{
+	return memmem(message.data, message.len, DESCRIPTIONS, strlen(DESCRIPTIONS)) != NULL;
+}
+
 /* A message may alter copies, and take long for that. */
 static TkApplying
 pass_own_message(TkStreamMessage message)
@@ -89,8 +95,7 @@ pass_own_message(TkStreamMessage message)
 	tk_report_table(NULL);
 	tk_close_catalog_connection();
 	tk_outdate_streamed_tables();
-	return memmem(message.data, message.len, DESCRIPTIONS, strlen(DESCRIPTIONS)) != NULL && tk_read_ahead(message) ?
-		TK_APPLY_NOT : TK_APPLY;
+	return has_descriptions(message) && tk_read_ahead(message) ? TK_APPLY_NOT : TK_APPLY;
 }
 
 static TkApplying
@@ -113,8 +118,14 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 	TkStreamedTable *table;
 	TkApplying	applying = TK_APPLY;
 
+	if (id == message_table && tk_is_backlog)
+	{
+		if (has_descriptions(message))
+			tk_note_backlog_descriptions(body);
+		return TK_APPLY_NOT;
+	}
 	if (id == message_table)
-		return tk_is_backlog ? TK_APPLY_NOT : pass_own_message(message);
+		return pass_own_message(message);
 	tk_changed_table = id;
 	table = tk_get_streamed_table(id);
 	tk_report_table(table);

@@ -23,6 +23,12 @@ extern TkNotesState (*tk_relay_notes_hook) (int64 since_us);
 extern bool tk_is_replaceable(void);
 extern bool tk_confirms_kafka(void);
 
+/* Has the relay adopted a slot, and not passed its backlog yet? */
+extern bool tk_is_adopting(void);
+
+/* Does the pipeline continue a lost one, and has not got that one's position and warnings yet? */
+extern bool tk_is_inheriting(int32 pipeline_id);
+
 /* Returns whether this new pipeline continues a lost one, which changes its definition.  Needs a privileged section. */
 extern bool tk_begin_heir(int32 pipeline_id);
 

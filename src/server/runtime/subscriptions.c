@@ -17,6 +17,7 @@
 #include "utils/builtins.h"
 #include "utils/pg_lsn.h"
 
+#include "server/catalog/handover.h"
 #include "server/catalog/members.h"
 #include "server/catalog/relay_copies.h"
 #include "server/oids.h"
@@ -179,6 +180,9 @@ list_problems(const List *subscriptions)
 	foreach(lc, subscriptions)
 	{
 		const SubscriptionLook *s = lfirst(lc);
+
+		if (s->is_relays && !s->enabled && tk_is_adopting())
+			continue;
 
 		/* pg_dump leaves out which tables a subscription has.  If it is only enabled, it discards their changes. */
 		if (s->is_relays && s->has_tables && (!s->enabled || s->worker.misses >= MISSES_WHEN_STOPPED))

@@ -33,6 +33,7 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
+#include "server/catalog/handover.h"
 #include "server/catalog/members.h"
 #include "server/catalog/removal.h"
 #include "server/catalog/scout.h"
@@ -408,7 +409,7 @@ is_in_state(int32 pipeline_id, TkPipelineStateKind state)
 static bool
 may_run_elsewhere(const TkDefinition *d, const TkState *state)
 {
-	if (tk_shared == NULL || tk_mode != TK_MODE_SEND)
+	if (tk_shared == NULL || tk_mode != TK_MODE_SEND || tk_is_adopting())
 		return true;
 	if (state->sticky_state != NULL && tk_state_find(state->sticky_state) != TK_STATE_FAILED)
 		return true;

@@ -23,6 +23,7 @@
 #include "utils/pg_lsn.h"
 #include "utils/timestamp.h"
 
+#include "server/catalog/handover.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
@@ -221,6 +222,8 @@ warn_of_earlier_records(const TkSentTable *table, List *members)
 {
 	TkWarning	warning = {.kind = TK_WARNING_REPLACED,.table = table->relid,.members = members};
 
+	if (tk_is_inheriting(table->d->pipeline_id))
+		return;					/* the notes tell whose the records are */
 	tk_keep_keys(table->d, table->relid, TK_LOSS_TABLE);
 	if (!is_successor(table))
 		tk_keep_keys_of_members(table->d, table->relid, table->entry);

@@ -66,7 +66,12 @@ CREATE TABLE reused (id int PRIMARY KEY, email text);
 CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY LIST (id);
 CREATE TABLE part1 PARTITION OF parted FOR VALUES IN (1);
 CREATE TABLE part2 PARTITION OF parted DEFAULT;
-CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text);
+CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text)
+	PARTITION BY LIST (id);
+CREATE TABLE outbox1 PARTITION OF outbox DEFAULT;
+CREATE TYPE size AS ENUM ('s');
+CREATE TABLE mild (id int PRIMARY KEY, v varchar(5), size size);
+CREATE TABLE named (id int PRIMARY KEY);
 INSERT INTO warned VALUES (1);
 SQL
 write_all(1);
@@ -102,11 +107,15 @@ is(query($source, "SELECT bool_or(get_byte(data, 0) = ascii('I')) FROM pg_logica
 unlike(query($source, 'TABLE kafka_relay_ra.message'), qr/secret|777000/, 'the notes at the source have no values');
 lose_relay($old, $source, comes_back => 1);
 
+query($source, 'CREATE TABLE outbox2 PARTITION OF outbox FOR VALUES IN (5)');
 write_all(5);
 query($source, <<'SQL');
 INSERT INTO narrow VALUES (1), (777000);
 INSERT INTO removed VALUES (1);
-INSERT INTO widened VALUES (1); ALTER TABLE widened ADD v int; INSERT INTO widened VALUES (2, 2);
+INSERT INTO widened VALUES (1); ALTER TABLE widened ADD v int DEFAULT 0; INSERT INTO widened VALUES (2, 2);
+INSERT INTO mild VALUES (1, 'a', 's'); ALTER TYPE size ADD VALUE 'm';
+ALTER TABLE mild ALTER v TYPE varchar(9), ALTER v SET NOT NULL, ALTER v SET DEFAULT 'b', ADD w int;
+ALTER TABLE named RENAME TO named2;
 INSERT INTO moods VALUES (1, 'sad'), (2, NULL), (3, 'glad'); DELETE FROM moods WHERE id = 2;
 ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'; ALTER TABLE moods ALTER mood SET NOT NULL;
 INSERT INTO reused VALUES (1, 'secret'); ALTER TABLE reused DROP note, ADD note text;
@@ -120,7 +129,14 @@ like(try_sql($relay, $adopt =~ s/\)$/, include => 'public.stored')/r), qr/had ot
 query($relay, 'CREATE SCHEMA kafka_relay_ra');
 like(try_sql($relay, $adopt), qr/ERROR/, 'an adoption fails');
 is(query($source, "SELECT count(*) $slot"), 1, '... and leaves the slot');
-like(try_sql($relay, $adopt), qr/has adopted the slot.*\nHINT: .*: ra, ra_other/, 'the relay names the lost pipelines');
+like(try_sql($relay, $adopt), qr/has taken the place.*\nHINT: .*: ra, ra_other/, 'the relay names the lost pipelines');
+like(try_sql($relay, $create =~ s/'ra'/'rra'/r), qr/ERROR:  the lost relay had no pipeline "rra"/,
+	'... and takes no other');
+query($relay, $create);
+like(try_sql($relay, q(CALL kafka.drop_relay('ra'))), qr/HINT:  First CALL kafka.drop_pipeline/, 'a user starts over');
+unlike(try_sql($relay, q(CALL kafka.drop_pipeline('ra'))), qr/ERROR|--delete/, '... keeps the progress topic');
+like(try_sql($relay, q(CALL kafka.drop_relay('ra'))), qr/the adopted slot has changes/, '... and the slot');
+query($relay, $adopt);
 my $adopted = query($source, "SELECT confirmed_flush_lsn $slot");
 
 $old->start;
@@ -150,9 +166,11 @@ is(list_rows('narrow'), $filters ? 'c{id:1}' : 'c{id:1} c{id:777000}', '... and 
 is(list_rows('reused') . list_rows('removed'), '', '... and a column that may be a hidden one, and a removed table');
 is(list_rows('widened'), 'c{id:2,v:2}', "a migrated table sends the changes that fit today's columns");
 is(list_rows('moods'), 'c{id:3,mood:glad} dnull {id:2}', "... and today's values");
+is(list_rows('mild'), 'c{id:1,size:s,v:a,w:null}', '... also after a new column without a value');
 is(list_rows('parted') . list_rows('born'), 'c{id:2}r{id:1}', '... and a new table its rows');
-is(list_warnings(), 'moods:skipped parted:skipped people:kept_hidden reused:kept_hidden reused:skipped '
-	  . 'warned:truncated widened:skipped', 'these tables have warnings');
+is(list_warnings(), 'moods:skipped named2:renamed parted:skipped people:kept_hidden reused:kept_hidden '
+	  . 'reused:skipped warned:truncated widened:skipped', 'these tables have warnings');
+is(logged($relay, qr/has records already/), 0, '... and the log takes no topic for that of another table');
 my @lsns = map { value($_)->{source}{lsn} } consume('ra.public.stored');
 is_deeply(\@lsns, [ sort { $a <=> $b } @lsns ], 'source.lsn has not gone back');
 query($old, q(CALL kafka.drop_pipeline('ra'); CALL kafka.drop_pipeline('ra_other'); CALL kafka.drop_relay('ra')));
@@ -171,7 +189,8 @@ await_confirmation();
 lose_relay($relay, $source);
 write_all(8);
 $relay = $old;
-query($relay, $adopt);
+like(try_sql($relay, $adopt), qr/WARNING:  the lost relay had the options \{"confirm": "disk"\}/,
+	'the call tells of other options');
 query($relay, try_sql($relay, $create) =~ /(SELECT kafka.forget_lost_pipeline.*)\.$/m);
 catch_up($relay);
 is(list_events(), '1 2 3 4 5 6 8', 'after a gap a relay sends what the slot has');
