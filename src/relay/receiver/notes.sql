@@ -27,7 +27,8 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 		add_fields, add_headers, bare_key, bigints, binaries, column_defaults, column_rules, confluent_decimal,
 		context_headers, conventions, decimals, default_key, deletes, envelope, event_type_header, format, hstores,
 		intervals, json, key, key_format, key_schemas, metadata_headers, operations, outbox, partition_by, rename,
-		route, scalars, schema_names, schemas, snapshot_metadata, source_name, subject_strategy, times, toast, tombstones,
+		route, scalars, schema_names, schemas, snapshot_metadata, source_name, subject_strategy, times, toast,
+			tombstones,
 		topic_prefix, transaction_metadata, unknown_types}')
 $$;
 COMMENT ON FUNCTION kafka.relay_digest_options(jsonb) IS 'internal: the options that a successor must have too';
