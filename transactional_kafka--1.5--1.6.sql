@@ -529,18 +529,37 @@ BEGIN
 	UPDATE kafka.relay SET heartbeat = jsonb_build_object('proven', history), adoption = jsonb_build_object(
 		'confirmed', confirmed, 'described', described, 'trusted',
 			kafka.relay_find_trusted(history, timelines, described));
+	PERFORM kafka.relay_adopt_copies(shapes);
+END $$;
+COMMENT ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) IS 'internal: begins an adoption';
+REVOKE ALL ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_adopt_copies(shapes jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	copy regclass;
+BEGIN
 	UPDATE kafka.relay_table
 	SET adopted_shape = shapes -> source_oid::text, is_supplied = true, is_switching = is_stored, is_empty = false,
 		has_unseen_rows = true;
 	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"new": true}'
 	WHERE source_oid NOT IN (SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE note ->> 'is' = 'copy');
+	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"replaced": false}'
+	WHERE adopted_shape -> 'replaced' = 'true' AND (source_oid, (description -> 'last_column')::integer) IN (
+		SELECT (note ->> 'oid')::oid, min((note -> 'last_column')::integer) FROM kafka.relay_lost_note GROUP BY 1);
+	FOR copy IN
+		SELECT DISTINCT "table" FROM kafka.relay_table JOIN kafka.relay_lost_note ON source_oid = (note ->> 'oid')::oid
+		WHERE is_stored AND is_current AND note ? 'old_rows'
+	LOOP
+		EXECUTE format('ALTER TABLE %s REPLICA IDENTITY FULL', copy);
+	END LOOP;
 	UPDATE kafka.relay_table
 	SET filled = true, doubt = 'the relay has replaced a lost one', doubt_kind = 'refill', had_wrong_rows = false,
 		trusted_membership = (description ->> 'membership')::oid
 	WHERE doubt IS NOT NULL AND obstacle IS NULL AND description ? 'membership';
 END $$;
-COMMENT ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) IS 'internal: begins an adoption';
-REVOKE ALL ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) FROM PUBLIC;
+COMMENT ON FUNCTION kafka.relay_adopt_copies(jsonb) IS 'internal: prepares new copies for an adopted slot';
+REVOKE ALL ON FUNCTION kafka.relay_adopt_copies(jsonb) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_alter_table(relid regclass, earlier jsonb, received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET kafka_relay.alters_copy = on AS $$
@@ -675,7 +694,7 @@ BEGIN
 		pool_size = (lost -> 'pool_size')::integer
 	WHERE pipeline_id = id AND lost IS NOT NULL;
 	PERFORM kafka.relay_inherit_topics(id);
-	wait := kafka.relay_check_heir(p);
+	wait := kafka.relay_check_heir(p, NULL);
 	IF wait.reason IS NOT NULL THEN
 		RAISE WARNING 'pipeline "%" %', p.name, wait.reason USING HINT = wait.hint;
 	END IF;
@@ -711,18 +730,30 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_begin_ranges(regclass, jsonb) IS 'internal: begins a copy or comparison by ranges';
 
-CREATE FUNCTION kafka.relay_check_heir(p kafka.pipeline, OUT reason text, OUT hint text)
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT 'sends nothing yet, because the lost pipeline ' || nullif(array_to_string(found[:3], ', and '), '')
-			|| CASE WHEN cardinality(found) > 3 THEN format(' (%s more differences)', cardinality(found) - 3)
-				ELSE '' END,
-		format('Give the pipeline the same tables and options, and it goes on. To go on with its present ones, '
-			'SELECT kafka.forget_lost_pipeline(%L).', p.name)
-	FROM (SELECT ARRAY(SELECT kafka.relay_list_differences(p)) OFFSET 0) d (found)
-	WHERE NOT (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = p.pipeline_id)
-$$;
-COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline) IS 'internal: why a pipeline waits for the user';
-REVOKE ALL ON FUNCTION kafka.relay_check_heir(kafka.pipeline) FROM PUBLIC;
+CREATE FUNCTION kafka.relay_check_heir(p kafka.pipeline, sent pg_lsn, OUT reason text, OUT hint text)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	differences text[] := ARRAY(SELECT kafka.relay_list_differences(p));
+	progress text := (SELECT progress_topic FROM kafka.pipeline_state WHERE pipeline_id = p.pipeline_id);
+BEGIN
+	IF (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = p.pipeline_id) THEN
+		RETURN;
+	ELSIF differences <> '{}' THEN
+		reason := concat('the lost pipeline ', array_to_string(differences[:3], ', and '),
+			' (' || nullif(cardinality(differences[4:]), 0) || ' more differences)');
+		hint := 'Give the pipeline the same tables and options, and it goes on. To go on with its present ones';
+	ELSIF sent = '0/0' AND EXISTS (SELECT FROM kafka.relay_list_lost(p.name, 'row')
+		WHERE note ->> 'of' = 'written_topic' AND note #>> '{row, topic}' <> progress)
+	THEN
+		reason := format('topic "%s" lacks the position of the lost pipeline', progress);
+		hint := 'If this is another Kafka cluster, drop the pipeline and create it for the right one. '
+			'To send all that the slot has, perhaps a second time';
+	END IF;
+	reason := 'sends nothing yet, because ' || reason;
+	hint := hint || format(', SELECT kafka.forget_lost_pipeline(%L).', p.name);
+END $$;
+COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline, pg_lsn) IS 'internal: why a pipeline waits for the user';
+REVOKE ALL ON FUNCTION kafka.relay_check_heir(kafka.pipeline, pg_lsn) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_choose_doubt(earlier jsonb, received jsonb, is_late boolean, is_new boolean,
 	is_filled boolean, is_doubted boolean, has_obstacle boolean, are_both_empty boolean,
@@ -1158,7 +1189,7 @@ REVOKE ALL ON FUNCTION kafka.relay_digest_options(jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_digest_shape(d jsonb, last_column jsonb) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT md5(concat(d -> 'file', d -> 'primary_key', d -> 'identity_index', d -> 'parents', d -> 'membership', ARRAY(
+	SELECT md5(concat(d -> 'file', d -> 'primary_key', d -> 'identity_index', d -> 'parents', ARRAY(
 		SELECT (c -> 'number', c -> 'name', c -> 'type') FROM jsonb_array_elements(d -> 'columns') c
 		WHERE c -> 'number' <= last_column OR c ? 'missing')))
 $$;
@@ -2220,10 +2251,14 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 		SELECT 5, root, 'value_missing', 'its relay was lost before it had fetched some rows', NULL
 		FROM lost WHERE note ? 'wanted'
 		UNION ALL
-		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL FROM debts WHERE has_migrated
+		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL
+		FROM debts JOIN kafka.relay_table t ON "table" = copy
+		WHERE (has_migrated AND NOT is_outbox) OR note -> 'membership' <> coalesce(t.description -> 'membership', '0')
 		UNION ALL
-		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL FROM lost
-		WHERE is_current AND NOT EXISTS (SELECT FROM debts d WHERE d.root = lost.root AND d.note = lost.note))
+		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL
+		FROM lost LEFT JOIN kafka.relay_table t ON t.source_oid = id
+		WHERE NOT EXISTS (SELECT FROM debts d WHERE d.root = lost.root AND d.copy = t."table")
+			AND (t."table" IS NOT NULL OR (is_current AND root NOT IN (SELECT root FROM debts WHERE is_outbox))))
 	SELECT root, kind, (array_agg(why ORDER BY rank))[1],
 		CASE WHEN bool_and(member IS NOT NULL) THEN array_agg(member) ELSE '{}' END
 	FROM causes WHERE root IN (SELECT root FROM debts) GROUP BY 1, 2 ORDER BY 1, 2
@@ -2443,6 +2478,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 				AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')))
 			OR copy IN (SELECT "table" FROM kafka.relay_comparison WHERE pipeline_id = p.pipeline_id), false),
 		'wanted', nullif(copy IN (SELECT "table" FROM kafka.relay_wanted WHERE pipeline_id = p.pipeline_id), false),
+		'membership', t.description -> 'membership', 'old_rows', nullif(kafka.relay_needs_old_rows(t), false),
 		'warnings', w.kinds))
 	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table t ON t."table" = copy
 		LEFT JOIN kafka.relay_table r ON r."table" = root
@@ -2738,6 +2774,7 @@ BEGIN
 			UNION ALL SELECT xmin FROM kafka.snapshot UNION ALL SELECT xmin FROM kafka.copy_request
 			UNION ALL SELECT xmin FROM kafka.warning UNION ALL SELECT xmin FROM kafka.relay_comparison
 			UNION ALL SELECT xmin FROM kafka.written_topic UNION ALL SELECT xmin FROM kafka.kept_keys
+			UNION ALL SELECT xmin FROM pg_class WHERE relreplident = 'f'
 			UNION ALL SELECT xmin FROM kafka.field_name UNION ALL SELECT xmin FROM pg_publication_rel) r)));
 END $$;
 COMMENT ON FUNCTION kafka.relay_stamp_notes() IS 'internal: tells whether the notes are outdated';

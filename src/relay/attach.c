@@ -23,6 +23,7 @@
 #include "server/catalog/members.h"
 #include "server/catalog/supplied.h"
 #include "server/pg_compat.h"
+#include "server/runtime/clock.h"
 #include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
@@ -54,6 +55,10 @@
 
 /* So many copies are created in one transaction. */
 #define COPIES_AT_ONCE 20
+
+/* The caller is told after this time what the creation of a slot waits for. */
+#define SLOT_NOTICE_MS 10000
+static int64 notice_us = 0;
 
 static DefElem *
 make_option(char *name, const char *value)
@@ -215,6 +220,28 @@ follow_catalog(TkSource *source, const TkRelay *relay)
 							  "WHERE NOT keeps_rows", TK_NO_ARGS);
 }
 
+static void
+tell_of_wait(void)
+{
+	if (notice_us == 0 || tk_now_us() < notice_us)
+		return;
+	notice_us = 0;
+	ereport(NOTICE,
+			(errmsg("the relay waits for the transactions that are open at the source, and have written"),
+			 errhint("At the source, SELECT * FROM pg_stat_activity WHERE backend_xid IS NOT NULL shows them.")));
+}
+
+static XLogRecPtr
+create_slot(TkSource *creator, const char *name, bool temporary)
+{
+	XLogRecPtr	position;
+
+	notice_us = tk_deadline_in(SLOT_NOTICE_MS);
+	position = tk_create_source_slot(creator, name, temporary);
+	notice_us = 0;
+	return position;
+}
+
 /* After a failover or a restore, the source's WAL may end before the last position that was applied. */
 static void
 begin_stream_at(const TkRelay *relay, XLogRecPtr start)
@@ -263,7 +290,7 @@ void
 tk_adopt_relay(const TkRelay *relay)
 {
 	TkSource   *source = tk_connect_source(relay->conninfo, false, NULL);
-	TkSource   *creator = tk_connect_source(relay->conninfo, true, NULL);
+	TkSource   *creator = tk_connect_source(relay->conninfo, true, tell_of_wait);
 	TkTextRows	system = tk_source_query(creator, "IDENTIFY_SYSTEM", TK_NO_ARGS);
 	Timelines	timelines = {creator, tk_text_at(system, 0, 1), NULL};
 	bool		has_slot = tk_bool_at(tk_ask_source(source, relay, "SELECT " TK_HAS_PUBLICATIONS, TK_NO_ARGS), 0, 0);
@@ -284,8 +311,8 @@ tk_adopt_relay(const TkRelay *relay)
 		publish_tables(source, relay);
 	}
 	tk_close_source(source);
-	described = tk_create_source_slot(creator, has_slot ? psprintf("%s_%d", relay->prefix, tk_source_pid(creator)) :
-									  relay->prefix, has_slot);
+	described = create_slot(creator, has_slot ? psprintf("%s_%d", relay->prefix, tk_source_pid(creator)) :
+							relay->prefix, has_slot);
 	start = has_slot ? tk_parse_lsn(tk_text_at(lost, 0, 0)) : described;
 	shapes = tk_ask_source(creator, relay, "SELECT kafka_relay_NAME.list_shapes(array_agg(id)) FROM " WANTED_TABLES,
 						   TK_NO_ARGS);
@@ -302,7 +329,7 @@ void
 tk_attach_relay(const TkRelay *relay)
 {
 	TkSource   *source = tk_connect_source(relay->conninfo, false, NULL);
-	TkSource   *creator = tk_connect_source(relay->conninfo, true, NULL);
+	TkSource   *creator = tk_connect_source(relay->conninfo, true, tell_of_wait);
 	XLogRecPtr	start;
 
 	tk_install_at_source(source, relay);
@@ -312,7 +339,7 @@ tk_attach_relay(const TkRelay *relay)
 	publish_tables(source, relay);
 	tk_check_table_owners(source, relay);
 	tk_close_source(source);
-	start = tk_create_source_slot(creator, relay->prefix, false);
+	start = create_slot(creator, relay->prefix, false);
 	follow_catalog(creator, relay);
 	tk_forget_later_positions(relay, start);
 	begin_stream_at(relay, start);

@@ -77,8 +77,8 @@ pg_noreturn static void
 finish_inheritance(void)
 {
 	static TkStatement check = {
-		"SELECT c.* FROM kafka.pipeline p, kafka.relay_check_heir(p) c WHERE pipeline_id = $1 FOR NO KEY UPDATE OF p",
-		1, {INT4OID}, NULL
+		"SELECT c.* FROM kafka.pipeline p, kafka.relay_check_heir(p, $2) c WHERE pipeline_id = $1 "
+		"FOR NO KEY UPDATE OF p", 2, {INT4OID, LSNOID}, NULL
 	};
 	static TkStatement finish = {"SELECT kafka.relay_finish_heir($1, $2, $3)", 3, {INT4OID, LSNOID, INT8OID}, NULL};
 	Datum		values[] = {

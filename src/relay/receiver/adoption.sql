@@ -12,9 +12,36 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_find_trusted(text, text, pg_lsn) IS 'internal: where a failover has left a history';
 
--- The copies have the descriptions of the position "described", and the stream begins at "confirmed".  Nothing speaks
--- against the topics, so a stored table is supplied until its copy is filled, as after a change of the option "store".
--- Only a relay with "confirm": "kafka" notes each pipeline before that sends.  Otherwise the first new one is an heir.
+-- Nothing speaks against the topics, so a stored table is supplied until its copy is filled, as after a change of the
+-- option "store".  No column was replaced if the oldest note on a copy already has today's last one.
+CREATE FUNCTION kafka.relay_adopt_copies(shapes jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	copy regclass;
+BEGIN
+	UPDATE kafka.relay_table
+	SET adopted_shape = shapes -> source_oid::text, is_supplied = true, is_switching = is_stored, is_empty = false,
+		has_unseen_rows = true;
+	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"new": true}'
+	WHERE source_oid NOT IN (SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE note ->> 'is' = 'copy');
+	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"replaced": false}'
+	WHERE adopted_shape -> 'replaced' = 'true' AND (source_oid, (description -> 'last_column')::integer) IN (
+		SELECT (note ->> 'oid')::oid, min((note -> 'last_column')::integer) FROM kafka.relay_lost_note GROUP BY 1);
+	FOR copy IN
+		SELECT DISTINCT "table" FROM kafka.relay_table JOIN kafka.relay_lost_note ON source_oid = (note ->> 'oid')::oid
+		WHERE is_stored AND is_current AND note ? 'old_rows'
+	LOOP
+		EXECUTE format('ALTER TABLE %s REPLICA IDENTITY FULL', copy);
+	END LOOP;
+	UPDATE kafka.relay_table
+	SET filled = true, doubt = 'the relay has replaced a lost one', doubt_kind = 'refill', had_wrong_rows = false,
+		trusted_membership = (description ->> 'membership')::oid
+	WHERE doubt IS NOT NULL AND obstacle IS NULL AND description ? 'membership';
+END $$;
+COMMENT ON FUNCTION kafka.relay_adopt_copies(jsonb) IS 'internal: prepares new copies for an adopted slot';
+
+-- The copies have the descriptions of the position "described", and the stream begins at "confirmed".  Only a relay
+-- with "confirm": "kafka" notes each pipeline before that sends.  Otherwise the first new one is an heir.
 CREATE FUNCTION kafka.relay_adopt(notes jsonb, shapes jsonb, confirmed pg_lsn, described pg_lsn, history text,
 	timelines text)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -44,15 +71,7 @@ BEGIN
 	UPDATE kafka.relay SET heartbeat = jsonb_build_object('proven', history), adoption = jsonb_build_object(
 		'confirmed', confirmed, 'described', described, 'trusted',
 			kafka.relay_find_trusted(history, timelines, described));
-	UPDATE kafka.relay_table
-	SET adopted_shape = shapes -> source_oid::text, is_supplied = true, is_switching = is_stored, is_empty = false,
-		has_unseen_rows = true;
-	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"new": true}'
-	WHERE source_oid NOT IN (SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE note ->> 'is' = 'copy');
-	UPDATE kafka.relay_table
-	SET filled = true, doubt = 'the relay has replaced a lost one', doubt_kind = 'refill', had_wrong_rows = false,
-		trusted_membership = (description ->> 'membership')::oid
-	WHERE doubt IS NOT NULL AND obstacle IS NULL AND description ? 'membership';
+	PERFORM kafka.relay_adopt_copies(shapes);
 END $$;
 COMMENT ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) IS 'internal: begins an adoption';
 

@@ -112,18 +112,30 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_differences(kafka.pipeline) IS
 'internal: how a pipeline differs from the lost one';
 
--- "reason" is null if the pipeline need not wait for the user.
-CREATE FUNCTION kafka.relay_check_heir(p kafka.pipeline, OUT reason text, OUT hint text)
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT 'sends nothing yet, because the lost pipeline ' || nullif(array_to_string(found[:3], ', and '), '')
-			|| CASE WHEN cardinality(found) > 3 THEN format(' (%s more differences)', cardinality(found) - 3)
-				ELSE '' END,
-		format('Give the pipeline the same tables and options, and it goes on. To go on with its present ones, '
-			'SELECT kafka.forget_lost_pipeline(%L).', p.name)
-	FROM (SELECT ARRAY(SELECT kafka.relay_list_differences(p)) OFFSET 0) d (found)
-	WHERE NOT (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = p.pipeline_id)
-$$;
-COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline) IS 'internal: why a pipeline waits for the user';
+-- "reason" is null if the pipeline need not wait for the user.  sent: as for relay_finish_heir(), or null if not known.
+CREATE FUNCTION kafka.relay_check_heir(p kafka.pipeline, sent pg_lsn, OUT reason text, OUT hint text)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	differences text[] := ARRAY(SELECT kafka.relay_list_differences(p));
+	progress text := (SELECT progress_topic FROM kafka.pipeline_state WHERE pipeline_id = p.pipeline_id);
+BEGIN
+	IF (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = p.pipeline_id) THEN
+		RETURN;
+	ELSIF differences <> '{}' THEN
+		reason := concat('the lost pipeline ', array_to_string(differences[:3], ', and '),
+			' (' || nullif(cardinality(differences[4:]), 0) || ' more differences)');
+		hint := 'Give the pipeline the same tables and options, and it goes on. To go on with its present ones';
+	ELSIF sent = '0/0' AND EXISTS (SELECT FROM kafka.relay_list_lost(p.name, 'row')
+		WHERE note ->> 'of' = 'written_topic' AND note #>> '{row, topic}' <> progress)
+	THEN
+		reason := format('topic "%s" lacks the position of the lost pipeline', progress);
+		hint := 'If this is another Kafka cluster, drop the pipeline and create it for the right one. '
+			'To send all that the slot has, perhaps a second time';
+	END IF;
+	reason := 'sends nothing yet, because ' || reason;
+	hint := hint || format(', SELECT kafka.forget_lost_pipeline(%L).', p.name);
+END $$;
+COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline, pg_lsn) IS 'internal: why a pipeline waits for the user';
 
 -- Runs in the transaction of create_pipeline().  Returns whether the new pipeline continues a lost one.  With the same
 -- transactional ids each of the two fences the other.
@@ -156,7 +168,7 @@ BEGIN
 		pool_size = (lost -> 'pool_size')::integer
 	WHERE pipeline_id = id AND lost IS NOT NULL;
 	PERFORM kafka.relay_inherit_topics(id);
-	wait := kafka.relay_check_heir(p);
+	wait := kafka.relay_check_heir(p, NULL);
 	IF wait.reason IS NOT NULL THEN
 		RAISE WARNING 'pipeline "%" %', p.name, wait.reason USING HINT = wait.hint;
 	END IF;
@@ -235,10 +247,14 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 		SELECT 5, root, 'value_missing', 'its relay was lost before it had fetched some rows', NULL
 		FROM lost WHERE note ? 'wanted'
 		UNION ALL
-		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL FROM debts WHERE has_migrated
+		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL
+		FROM debts JOIN kafka.relay_table t ON "table" = copy
+		WHERE (has_migrated AND NOT is_outbox) OR note -> 'membership' <> coalesce(t.description -> 'membership', '0')
 		UNION ALL
-		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL FROM lost
-		WHERE is_current AND NOT EXISTS (SELECT FROM debts d WHERE d.root = lost.root AND d.note = lost.note))
+		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL
+		FROM lost LEFT JOIN kafka.relay_table t ON t.source_oid = id
+		WHERE NOT EXISTS (SELECT FROM debts d WHERE d.root = lost.root AND d.copy = t."table")
+			AND (t."table" IS NOT NULL OR (is_current AND root NOT IN (SELECT root FROM debts WHERE is_outbox))))
 	SELECT root, kind, (array_agg(why ORDER BY rank))[1],
 		CASE WHEN bool_and(member IS NOT NULL) THEN array_agg(member) ELSE '{}' END
 	FROM causes WHERE root IN (SELECT root FROM debts) GROUP BY 1, 2 ORDER BY 1, 2

@@ -56,7 +56,7 @@ COMMENT ON FUNCTION kafka.relay_note_tables(kafka.pipeline) IS 'internal: the no
 -- "last_column" counts only if older rows have a value for it.
 CREATE FUNCTION kafka.relay_digest_shape(d jsonb, last_column jsonb) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT md5(concat(d -> 'file', d -> 'primary_key', d -> 'identity_index', d -> 'parents', d -> 'membership', ARRAY(
+	SELECT md5(concat(d -> 'file', d -> 'primary_key', d -> 'identity_index', d -> 'parents', ARRAY(
 		SELECT (c -> 'number', c -> 'name', c -> 'type') FROM jsonb_array_elements(d -> 'columns') c
 		WHERE c -> 'number' <= last_column OR c ? 'missing')))
 $$;
@@ -86,6 +86,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 				AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')))
 			OR copy IN (SELECT "table" FROM kafka.relay_comparison WHERE pipeline_id = p.pipeline_id), false),
 		'wanted', nullif(copy IN (SELECT "table" FROM kafka.relay_wanted WHERE pipeline_id = p.pipeline_id), false),
+		'membership', t.description -> 'membership', 'old_rows', nullif(kafka.relay_needs_old_rows(t), false),
 		'warnings', w.kinds))
 	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table t ON t."table" = copy
 		LEFT JOIN kafka.relay_table r ON r."table" = root
@@ -148,6 +149,7 @@ BEGIN
 			UNION ALL SELECT xmin FROM kafka.snapshot UNION ALL SELECT xmin FROM kafka.copy_request
 			UNION ALL SELECT xmin FROM kafka.warning UNION ALL SELECT xmin FROM kafka.relay_comparison
 			UNION ALL SELECT xmin FROM kafka.written_topic UNION ALL SELECT xmin FROM kafka.kept_keys
+			UNION ALL SELECT xmin FROM pg_class WHERE relreplident = 'f'
 			UNION ALL SELECT xmin FROM kafka.field_name UNION ALL SELECT xmin FROM pg_publication_rel) r)));
 END $$;
 COMMENT ON FUNCTION kafka.relay_stamp_notes() IS 'internal: tells whether the notes are outdated';

@@ -131,13 +131,13 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 	tk_report_table(table);
 	if (is_skipped)
 		tk_note_wrong_copy(table, "a transaction was skipped", TK_COPY_CHANGES);
-	else if (tk_is_backlog)
-		return tk_admit_from_backlog(table, kind, body) ? pass_unstored(table, kind, body) : TK_APPLY_NOT;
+	else if (tk_is_backlog && !tk_admit_from_backlog(table, kind, body))
+		return TK_APPLY_NOT;
 	if (is_skipped || table->is_ignored || (table->inserts_only && kind != LOGICAL_REP_MSG_INSERT))
 		return TK_APPLY_NOT;
 	if (table->is_supplied)
 		tk_note_supplied_change(table, kind);
-	if (!table->keeps_rows)
+	if (!table->keeps_rows || tk_is_backlog)
 		return pass_unstored(table, kind, body);
 	if (table->is_doubted || table->is_supplied || is_careful)
 		applying = tk_fit_change(table, kind, body);

@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use KafkaRequest ();
 use ManagedSource;
 use Test::More;
 use TransactionalKafka;
@@ -11,7 +12,7 @@ my $source  = new_source('source');
 my $old     = new_relay('old');
 my $relay   = new_relay('new');
 my $address = quote(address_of($source) . ' user=reader');
-my $options = '"confirm": "kafka", "store": "public.stored"';
+my $options = '"confirm": "kafka", "store": "public.(stored|whole)"';
 my $adopt   = "CALL kafka.create_relay('ra', $address, options => '{$options, \"adopt\": true}')";
 my $slot    = q(FROM pg_replication_slots WHERE slot_name = 'kafka_relay_ra');
 my $filters = $relay->pg_version >= 15;
@@ -43,6 +44,13 @@ sub write_all
 	return;
 }
 
+sub await_wait
+{
+	my ($pipeline) = @_;
+
+	return wait_until { (pipeline_field($relay, $pipeline, 'reason') =~ /^(sends nothing.*)/)[0] } "$pipeline to wait";
+}
+
 sub await_confirmation
 {
 	my $position = query($source, 'SELECT pg_current_wal_lsn()');
@@ -72,6 +80,8 @@ CREATE TABLE outbox1 PARTITION OF outbox DEFAULT;
 CREATE TYPE size AS ENUM ('s');
 CREATE TABLE mild (id int PRIMARY KEY, v varchar(5), size size);
 CREATE TABLE named (id int PRIMARY KEY);
+CREATE TABLE whole (id int PRIMARY KEY, v int);
+INSERT INTO whole VALUES (1, 1);
 INSERT INTO warned VALUES (1);
 SQL
 write_all(1);
@@ -81,6 +91,8 @@ like(try_sql($old, $adopt =~ s/"kafka"/"Kafka"/r), qr/invalid value for option "
 query($old, "$adopt; $create");
 create_pipeline($old, 'ra_other', tables => ['stored']);
 catch_up($old);
+query($old, 'ALTER TABLE whole REPLICA IDENTITY FULL');
+query($source, 'ALTER TABLE people ADD a int; ALTER TABLE people DROP a, ADD b int');
 query($old, $narrow) if $filters;
 query($old, q(SELECT kafka.alter_pipeline('ra', '{"exclude": "public.removed"}')));
 query($source, 'ALTER TABLE people RENAME email TO contact; ALTER TABLE reused RENAME email TO note; TRUNCATE warned');
@@ -105,6 +117,8 @@ is(query($source, "SELECT bool_or(get_byte(data, 0) = ascii('I')) FROM pg_logica
 	'publication_names', (SELECT string_agg(pubname, ',') FROM pg_publication WHERE pubname ~ '_all'))"), 't',
 	'the source shuts down, and its slot keeps what Kafka lacks');
 unlike(query($source, 'TABLE kafka_relay_ra.message'), qr/secret|777000/, 'the notes at the source have no values');
+KafkaRequest::delete_topic(broker(), query($old, q(SELECT progress_topic
+	FROM kafka.pipeline_state JOIN kafka.pipeline USING (pipeline_id) WHERE name = 'ra_other')));
 lose_relay($old, $source, comes_back => 1);
 
 query($source, 'CREATE TABLE outbox2 PARTITION OF outbox FOR VALUES IN (5)');
@@ -115,6 +129,7 @@ INSERT INTO removed VALUES (1);
 INSERT INTO widened VALUES (1); ALTER TABLE widened ADD v int DEFAULT 0; INSERT INTO widened VALUES (2, 2);
 INSERT INTO mild VALUES (1, 'a', 's'); ALTER TYPE size ADD VALUE 'm';
 ALTER TABLE mild ALTER v TYPE varchar(9), ALTER v SET NOT NULL, ALTER v SET DEFAULT 'b', ADD w int;
+DELETE FROM whole; TRUNCATE outbox;
 ALTER TABLE named RENAME TO named2;
 INSERT INTO moods VALUES (1, 'sad'), (2, NULL), (3, 'glad'); DELETE FROM moods WHERE id = 2;
 ALTER TYPE mood RENAME VALUE 'sad' TO 'blue'; ALTER TABLE moods ALTER mood SET NOT NULL;
@@ -150,18 +165,21 @@ my $difference = 'did not send table public.removed'
 like(try_sql($relay, $create),
 	qr/WARNING:  pipeline "ra" sends nothing yet, because the lost pipeline \Q$difference\E$/m,
 	'a pipeline that would show more rows waits');
-like(pipeline_field($relay, 'ra', 'reason'), qr/\Q$difference/, '... and says so');
+like(await_wait('ra'), qr/\Q$difference/, '... and says so');
 query($relay, $narrow) if $filters;
 query($relay, q(SELECT kafka.alter_pipeline('ra', '{"exclude": "public.removed"}')));
 my $hint = relay_becomes($relay, qr/^starting\|it waits for pipeline "ra_other"/, 'the relay waits for each pipeline');
 is(query($source, "SELECT confirmed_flush_lsn $slot"), $adopted, '... and nobody moves the slot');
+query($relay, q(CALL kafka.create_pipeline('ra_other', 'kafka', tables => '{stored}')));
+like(await_wait('ra_other'), qr/lacks the position of the lost/, 'a pipeline without its progress record waits');
+query($relay, q(CALL kafka.drop_pipeline('ra_other')));
 query($relay, $hint =~ /(SELECT .*)\.$/);
 write_all(6);
 has_copies($relay, $source, 'the stored table is copied again', 'stored');
 
 is(list_events(), '1 2 3 4 5 6', 'each event comes once');
 is(list_rows('stored'), join(' ', 'r{id:1}', map { "c{id:$_}" } 2 .. 6), '... and each change, and no snapshot');
-is(list_rows('people'), list_rows('stored'), 'a renamed column stays hidden');
+is(list_rows('people') =~ s/b:null,//gr, list_rows('stored'), 'a renamed column stays hidden');
 is(list_rows('narrow'), $filters ? 'c{id:1}' : 'c{id:1} c{id:777000}', '... and so does a filtered row');
 is(list_rows('reused') . list_rows('removed'), '', '... and a column that may be a hidden one, and a removed table');
 is(list_rows('widened'), 'c{id:2,v:2}', "a migrated table sends the changes that fit today's columns");
@@ -169,7 +187,7 @@ is(list_rows('moods'), 'c{id:3,mood:glad} dnull {id:2}', "... and today's values
 is(list_rows('mild'), 'c{id:1,size:s,v:a,w:null}', '... also after a new column without a value');
 is(list_rows('parted') . list_rows('born'), 'c{id:2}r{id:1}', '... and a new table its rows');
 is(list_warnings(), 'moods:skipped named2:renamed parted:skipped people:kept_hidden reused:kept_hidden '
-	  . 'reused:skipped warned:truncated widened:skipped', 'these tables have warnings');
+	  . 'reused:skipped warned:truncated whole:skipped widened:skipped', 'these tables have warnings');
 is(logged($relay, qr/has records already/), 0, '... and the log takes no topic for that of another table');
 my @lsns = map { value($_)->{source}{lsn} } consume('ra.public.stored');
 is_deeply(\@lsns, [ sort { $a <=> $b } @lsns ], 'source.lsn has not gone back');
