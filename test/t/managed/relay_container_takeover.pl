@@ -94,7 +94,10 @@ $container->start;
 $container->health_becomes(qr/^0: healthy\n.*pipeline "relay": running$/s, "an empty volume needs no connector's slot");
 catch_up($relay);
 is_deeply(list_rows(), [ map { { id => $_ } } 1, 4, 5, 6 ], '... and continues the lost pipeline');
-is(query($relay, 'SELECT options FROM kafka.pipelines'), $options, '... with the same options');
+
+# The stored options may leave out "snapshot" if it is "none".
+is(query($relay, q(SELECT '{"snapshot": "none"}' || options FROM kafka.pipelines)), $options,
+	'... with the same options');
 
 $container->kill_all;
 unlike(slurp_file($_), qr/not_to_be_shown/, 'no password is in ' . s{.*/}{}r)
