@@ -739,9 +739,10 @@ BEGIN
 	IF (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = p.pipeline_id) THEN
 		RETURN;
 	ELSIF differences <> '{}' THEN
-		reason := concat('the lost pipeline ', array_to_string(differences[:3], ', and '),
-			' (' || nullif(cardinality(differences[4:]), 0) || ' more differences)');
-		hint := 'Give the pipeline the same tables and options, and it goes on. To go on with its present ones';
+		reason := concat('the lost pipeline ', array_to_string(differences[:4], ', and '),
+			' (and ' || nullif(cardinality(differences[5:]), 0) || ' more)');
+		hint := 'Give the pipeline the same tables and options, and it goes on. '
+			'To go on with its present ones, which may show rows that were hidden';
 	ELSIF sent = '0/0' AND EXISTS (SELECT FROM kafka.relay_list_lost(p.name, 'row')
 		WHERE note ->> 'of' = 'written_topic' AND note #>> '{row, topic}' <> progress)
 	THEN

@@ -180,6 +180,8 @@ note_if_unkeyed(const TkTable *table, const TkTuples *tuples)
 static inline void
 emit_change(const TkTuples *tuples, const TkTable *table, const TkChange *change)
 {
+	if (unlikely(tuples->unknown != NULL) && tk_deletes_unknown_key(tuples, change))
+		return;
 	begin_emitting();
 	if (unlikely(tuples->unknown != NULL))
 		change = tk_mark_unknown_values(table, tuples, change);

@@ -100,3 +100,16 @@ tk_mark_unknown_values(const TkTable *table, const TkTuples *tuples, const TkCha
 		marked->new = mark_row(table, tuples, change->new);
 	return marked;
 }
+
+bool
+tk_deletes_unknown_key(const TkTuples *tuples, const TkChange *change)
+{
+	if (change->operation != TK_DELETE || (tuples->unknown->flags & TK_LACKS_OWN_ROW) == 0)
+		return false;
+	for (int i = 0; i < change->relation->nkeys; i++)
+	{
+		if (change->old[change->relation->keys[i]].kind == TK_VALUE_NULL)
+			return true;
+	}
+	return false;
+}

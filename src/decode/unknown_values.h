@@ -24,4 +24,7 @@ extern bool tk_note_unknown_values(const char *prefix, const char *content, Size
 extern bool tk_is_unknown_value(const TkTable *table, const TkTuples *tuples, int column);
 extern const TkChange *tk_mark_unknown_values(const TkTable *table, const TkTuples *tuples, const TkChange *change);
 
+/* Such a DELETE is left out, because a record without a key would stop at a compacted topic.  The relay has warned. */
+extern bool tk_deletes_unknown_key(const TkTuples *tuples, const TkChange *change);
+
 #endif							/* TK_UNKNOWN_VALUES_H */

@@ -413,7 +413,9 @@ tk_remove_relay(const TkRelay *relay)
 				(errmsg("relay \"%s\" could not be removed from its source: %s", relay->name,
 						error != NULL ? error->message : "the adopted slot has changes for another attempt"),
 				 errdetail("While the source has the replication slot \"%s\", it keeps all WAL.", relay->prefix),
-				 errhint("Unless another server runs this relay, run this in the source's database: %s",
+				 errhint("%s, run this in the source's database: %s",
+						 relay->adopts ? "Create the relay again with \"adopt\": true. Only to give these changes up" :
+						 "Unless another server runs this relay",
 						 tk_propose_removal(relay))));
 	remove_own_objects(relay);
 }

@@ -26,6 +26,7 @@
 
 #define TK_LACKS_OLD_ROW 1		/* the source has sent at most the old key */
 #define TK_CAN_BE_SUPPLIED 2	/* all are unchanged TOASTed values, and the relay can read the row at its source */
+#define TK_LACKS_OWN_ROW 4		/* with TK_LACKS_OLD_ROW: the copy of a supplied table lacks the old row too */
 
 typedef struct TkUnknownValues
 {

@@ -193,6 +193,7 @@ tk_pass_change(const TkStreamedChange *change, HeapTuple own)
 	bool		can_be_supplied = change->table->is_supplied && unknown != NULL && change->table->uncertain == NULL &&
 	new == change->new;
 	int			flags = (logs_more_than_source(change) ? TK_LACKS_OLD_ROW : 0) |
+	(logs_more_than_source(change) && own == NULL && change->table->is_supplied ? TK_LACKS_OWN_ROW : 0) |
 	(can_be_supplied ? TK_CAN_BE_SUPPLIED : 0);
 	const TkUnknownValues *note = tk_make_passed_note(change->copy, unknown, flags);
 

@@ -17,7 +17,8 @@ my $adopt   = "CALL kafka.create_relay('ra', $address, options => '{$options, \"
 my $slot    = q(FROM pg_replication_slots WHERE slot_name = 'kafka_relay_ra');
 my $filters = $relay->pg_version >= 15;
 my $create  = q(CALL kafka.create_pipeline('ra', 'kafka', options => '{"include": "public.*", "topic_partitions": 1,
-	"column_rules": [{"pattern": ".*[.]email", "mask": "omit"}], "tables": {"outbox": {"route": "outbox"}}}'));
+	"column_rules": [{"pattern": ".*[.]email", "mask": "omit"}],
+	"tables": {"outbox": {"route": "outbox"}, "whole": {"key": ["id", "v"]}}}'));
 my $narrow = q(SELECT kafka.set_table('ra', 'narrow', '{"where": "id < 777000"}'));
 
 sub list_rows
@@ -88,10 +89,9 @@ write_all(1);
 prepare_source($old, $source, "'ra', 'reader'");
 like(try_sql($old, $adopt =~ s/"kafka"/"Kafka"/r), qr/invalid value for option "confirm".*\nHINT: .*"kafka" or "disk"/,
 	'a wrong value is refused');
-query($old, "$adopt; $create");
+query($old, "$adopt; ALTER TABLE whole REPLICA IDENTITY FULL; $create");
 create_pipeline($old, 'ra_other', tables => ['stored']);
 catch_up($old);
-query($old, 'ALTER TABLE whole REPLICA IDENTITY FULL');
 query($source, 'ALTER TABLE people ADD a int; ALTER TABLE people DROP a, ADD b int');
 query($old, $narrow) if $filters;
 query($old, q(SELECT kafka.alter_pipeline('ra', '{"exclude": "public.removed"}')));
@@ -186,6 +186,7 @@ is(list_rows('widened'), 'c{id:2,v:2}', "a migrated table sends the changes that
 is(list_rows('moods'), 'c{id:3,mood:glad} dnull {id:2}', "... and today's values");
 is(list_rows('mild'), 'c{id:1,size:s,v:a,w:null}', '... also after a new column without a value');
 is(list_rows('parted') . list_rows('born'), 'c{id:2}r{id:1}', '... and a new table its rows');
+is(list_rows('whole'), 'r{id:1,v:1}', 'a DELETE whose key only the lost copy had is left out');
 is(list_warnings(), 'moods:skipped named2:renamed parted:skipped people:kept_hidden reused:kept_hidden '
 	  . 'reused:skipped warned:truncated whole:skipped widened:skipped', 'these tables have warnings');
 is(logged($relay, qr/has records already/), 0, '... and the log takes no topic for that of another table');
