@@ -6,7 +6,8 @@
  *
  * Nobody has chosen a mask for such a table, so it must neither fail the migration nor stop the others.  The table
  * stays in the publications, which may be the user's, and the worker leaves out its changes (decode/relation.c).  When
- * the condition ends, by whatever call or command, the table is treated like one that returns to the pipeline.
+ * the condition ends, by whatever call or command, the table is treated like one that returns to the pipeline.  But
+ * it gets a warning instead of a snapshot if it has rule_lost, because a slip in the rules would reveal all its rows.
  */
 #include "postgres.h"
 
@@ -63,14 +64,15 @@ tk_follow_allowed_key(const TkSentTable *table)
 {
 	const TkDefinition *d = table->d;
 	TkWarning	warning = {.kind = TK_WARNING_ROWS_MISSING,.table = table->relid};
+	bool		is_copied = !tk_has_caused_warning(d, table->relid, TK_WARNING_BIT(TK_WARNING_RULE_LOST));
 
-	tk_copy_returned(d, table->relid);
-	warning.reason = psprintf("table %s is sent from now on, "
-							  "but its topic lacks the changes from when its key was hidden",
+	if (is_copied)
+		tk_copy_returned(d, table->relid);
+	warning.reason = psprintf("table %s has had a hidden key, and its topic may lack the changes of that time",
 							  tk_qualified_name(table->relid));
 	if (tk_find_written_topic(d, tk_topic_of_table(d, table->relid, table->entry)) != NULL)
 		warning.kind = TK_WARNING_REDEFINED;
-	else if (table->options->snapshot || !tk_sends_any_rows(d, table->relid))
+	else if ((is_copied && table->options->snapshot) || !tk_sends_any_rows(d, table->relid))
 		return;
 	tk_warn(d, &warning);
 }

@@ -303,8 +303,19 @@ subtest 'a second call lacks a rule' => sub {
 	follow_each_hint('members', 'rule_lost');
 	wait_until { kinds_of($node, "ruled_$_", 'members', $_) eq '' } 'auto_repair' foreach @databases;
 	last_is('members', { id => 1, city => 'Rome' }, '... until the user acts');
-	in_both(q(SELECT kafka.alter_pipeline(%p, '{"auto_repair": null}')));
 	drop('members');
+
+	in_both(rules('.*\.token' => 'omit'));
+	migrate(q(CREATE TABLE sessions (token text PRIMARY KEY); INSERT INTO sessions VALUES ('private')));
+	last_is('sessions', undef, 'a table with a hidden key');
+	in_both(rules(@phone));
+	catch_up($node);
+	last_is('sessions', undef, '... gets no snapshot when the key loses its rule');
+	in_both(rules('.*\.token' => 'hash'));
+	wait_until { kinds_of($node, "ruled_$_", 'sessions', $_) eq '' } 'auto_repair' foreach @databases;
+	last_is('sessions', { token => $hash }, '... and is repaired when the key has a rule again');
+	in_both(q(SELECT kafka.alter_pipeline(%p, '{"auto_repair": null}')));
+	drop('sessions');
 };
 
 # The remaining cases read the relay's copy, or need no relay.
@@ -362,7 +373,7 @@ subtest 'a hidden key whose warning is ignored' => sub {
 		INSERT INTO quiet VALUES ('a'); COMMIT));
 	last_is('quiet', undef, 'the table is not sent');
 	kinds_are('quiet', '');
-	in_both(rules());
+	in_both(rules('.*\.code' => 'none'));
 	last_is('quiet', { code => 'a' }, 'its rows are sent when the key is allowed');
 };
 
