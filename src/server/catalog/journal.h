@@ -41,6 +41,7 @@ typedef enum TkNoteKind
 	TK_NOTE_LACKING,			/* that loses operations; relid has their TK_OP_* bits */
 	TK_NOTE_UNLOCKED_JOIN,		/* a table joins it without a lock against writers */
 	TK_NOTE_LOST_KEY,			/* a table loses its key there */
+	TK_NOTE_HIDDEN_KEY,			/* its key becomes hidden there, while nobody else can write */
 	TK_NOTE_ABSENT,				/* a partition is detached there, and may return */
 	TK_NOTE_REVISED_OPTIONS,	/* a table's options change there; payload: TkRevision */
 	TK_NOTE_REVISED_FIELDS,		/* the same for the names of its fields */

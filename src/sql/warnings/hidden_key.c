@@ -11,6 +11,7 @@
  */
 #include "postgres.h"
 
+#include "server/catalog/journal.h"
 #include "server/catalog/proposals.h"
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
@@ -59,18 +60,31 @@ tk_review_hidden_key(TkReview *review, const List *key)
 					   psprintf("A key can have the mask \"hash\". If it may be sent in clear, %s.", remedy));
 }
 
+/*
+ * A migration that widens a key may hide it between two commands.  Such tables are large, and need no snapshot if no
+ * row was written meanwhile.  They still get the warning, because the new key may have other values.
+ */
+static bool
+has_missed_no_rows(const TkSentTable *table)
+{
+	return tk_find_note(TK_NOTE_HIDDEN_KEY, table->relid, (Oid) table->d->pipeline_id) != NULL &&
+		!tk_any_sent_leaf(table, tk_is_written_here);
+}
+
 void
 tk_follow_allowed_key(const TkSentTable *table)
 {
 	const TkDefinition *d = table->d;
 	TkWarning	warning = {.kind = TK_WARNING_ROWS_MISSING,.table = table->relid};
-	bool		is_copied = !tk_has_caused_warning(d, table->relid, TK_WARNING_BIT(TK_WARNING_RULE_LOST));
+	bool		has_records = tk_find_written_topic(d, tk_topic_of_table(d, table->relid, table->entry)) != NULL;
+	bool		is_copied = !tk_has_caused_warning(d, table->relid, TK_WARNING_BIT(TK_WARNING_RULE_LOST)) &&
+	!(has_records && has_missed_no_rows(table));
 
 	if (is_copied)
 		tk_copy_returned(d, table->relid);
 	warning.reason = psprintf("table %s has had a hidden key, and its topic may lack the changes of that time",
 							  tk_qualified_name(table->relid));
-	if (tk_find_written_topic(d, tk_topic_of_table(d, table->relid, table->entry)) != NULL)
+	if (has_records)
 		warning.kind = TK_WARNING_REDEFINED;
 	else if ((is_copied && table->options->snapshot) || !tk_sends_any_rows(d, table->relid))
 		return;

@@ -222,6 +222,9 @@ review_table(const TkSentTable *table, const List *members, const List *warned)
 		withdraw_vanished(table, members, findings);
 	if (had_hidden_key && !tk_has_hidden_key_warning(table->d, table->relid))
 		tk_follow_allowed_key(table);
+	if (!had_hidden_key && findings != NIL && tk_has_hidden_key_warning(table->d, table->relid) &&
+		tk_is_locked_here(table->relid, AccessExclusiveLock))
+		tk_note(TK_NOTE_HIDDEN_KEY, table->relid, (Oid) table->d->pipeline_id, NULL);
 }
 
 /* Returns those of the changed tables that are the table "sent" or its descendants. */

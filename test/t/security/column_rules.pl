@@ -186,10 +186,15 @@ subtest 'a key is widened through a new column' => sub {
 
 	$for_all->('CREATE TABLE % (id int PRIMARY KEY); INSERT INTO % VALUES (1); @ ADD wide int8; '
 		  . 'UPDATE % SET wide = id');
+	settle($node, "ruled_$_", database => $_) foreach @databases;
+	my %records = map { $_ => scalar(() = consume("ruled_$_.public.exchanged")) } @databases;
+
 	like($for_all->(), qr/at_once is now sent with "id" in clear instead of omitted/, 'the session is told');
 	settle($node, "ruled_$_", database => $_) foreach @databases;
 	$for_all->('INSERT INTO % (id) VALUES (7)');
 	last_is($_, { id => 7 }, "$_: its changes are sent") foreach sort keys %ways;
+	is(scalar(() = consume("ruled_$_.public.exchanged")), $records{$_} + 1,
+		"$_: a key that was hidden only between two commands causes no snapshot") foreach @databases;
 	drop(keys %ways);
 };
 
