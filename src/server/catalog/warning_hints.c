@@ -13,14 +13,18 @@
 
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/proposals.h"
+#include "server/catalog/rows.h"
 #include "server/catalog/supplied.h"
 #include "server/catalog/warning_hints.h"
+#include "server/catalog/warning_messages.h"
 #include "server/oids.h"
 #include "server/table/hypertables.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
+
+#define NEEDS_KEY "because a repair needs a key"
 
 /* What a hint depends on */
 typedef struct Subject
@@ -116,8 +120,7 @@ propose_deletes(const Subject *s)
 	const char *hint;
 
 	if (!s->is_comparable)
-		return psprintf("%s accepts the difference, because a repair needs a key and a topic that is not shared.",
-						s->dismissal);
+		return psprintf("%s accepts the difference, " NEEDS_KEY " and a topic that is not shared.", s->dismissal);
 	hint = psprintf("%sCALL kafka.%s(%s, delete_stale => true) makes the topic equal to the table. "
 					"The topic may have the only copy of the keys that this deletes.",
 					s->kind == TK_WARNING_UNLOGGED ? "After SET LOGGED, " : "",
@@ -193,4 +196,35 @@ tk_make_warning_hint(const TkDefinition *d, const TkWarning *warning)
 	if (strstr(hint, subject.dismissal) == NULL && (warning->hint == NULL || !strstr(warning->hint, TK_STORING_HINT)))
 		hint = add_storing(d, warning->table, hint);
 	return warning->hint != NULL ? psprintf("%s Then %s", warning->hint, hint) : hint;
+}
+
+static bool
+is_keyless(const char *hint)
+{
+	return strstr(hint, NEEDS_KEY) != NULL || strstr(hint, TK_STORING_HINT) != NULL;
+}
+
+/* A migration that replaces a key causes these warnings before it adds the new one. */
+void
+tk_renew_keyless_hints(const TkDefinition *d, Oid table)
+{
+	static const TkWarningKind kinds[] = {
+		TK_WARNING_COLUMN_ADDED, TK_WARNING_FIELD_MOVED, TK_WARNING_FIELD_REUSED, TK_WARNING_REDEFINED
+	};
+	ListCell   *lc;
+
+	for (int i = 0; i < (int) lengthof(kinds) && has_own_key(d, table); i++)
+	{
+		TkWarning	usual = {.kind = kinds[i],.table = table};
+		const char *hint = NULL;
+
+		foreach(lc, tk_find_warnings(d->pipeline_id, table, usual.kind))
+		{
+			if (tk_is_null(lfirst(lc), "hint") || !is_keyless(tk_get_text(lfirst(lc), "hint")))
+				continue;
+			hint = hint != NULL ? hint : tk_make_warning_hint(d, &usual);
+			if (!is_keyless(hint))
+				(void) tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("hint", CStringGetTextDatum(hint))));
+		}
+	}
 }

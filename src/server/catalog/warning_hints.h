@@ -16,6 +16,9 @@
  */
 extern const char *tk_make_warning_hint(const TkDefinition *d, const TkWarning *warning);
 
+/* If the table has a key, makes those hints anew that date from a time without one. */
+extern void tk_renew_keyless_hints(const TkDefinition *d, Oid table);
+
 /* Returns the hint of a warning whose table has no name any more. */
 extern const char *tk_make_nameless_hint(const TkDefinition *d, TkWarningKind kind, const char *reason);
 

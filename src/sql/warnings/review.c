@@ -201,6 +201,8 @@ withdraw_vanished(const TkSentTable *table, const List *members, const List *fin
 	}
 	tk_withdraw_warnings(table->d, table->relid, vanished, members);
 	tk_settle_old_topics(table->d, table->relid);
+	if (list_member_oid(members, table->relid))
+		tk_renew_keyless_hints(table->d, table->relid);
 }
 
 /* Stores and reports new conditions, and removes ended ones.  warned: the set of tables with rows in kafka.warning. */

@@ -177,7 +177,7 @@ subtest 'a key is widened through a new column' => sub {
 		at_once => 'BEGIN; @ DROP id, ADD PRIMARY KEY (wide); @ RENAME wide TO id; COMMIT',
 		by_steps => '@ DROP CONSTRAINT by_steps_pkey; @ DROP id; @ RENAME wide TO id; @ ADD PRIMARY KEY (id)',
 		exchanged => 'BEGIN; @ RENAME id TO x; @ RENAME wide TO id; @ RENAME x TO wide;
-			@ DROP CONSTRAINT exchanged_pkey, ADD PRIMARY KEY (id); @ ALTER wide DROP NOT NULL; COMMIT');
+			@ DROP CONSTRAINT exchanged_pkey; @ ADD PRIMARY KEY (id); @ ALTER wide DROP NOT NULL; COMMIT');
 	my $for_all = sub {
 		my ($sql) = @_;
 
@@ -195,6 +195,8 @@ subtest 'a key is widened through a new column' => sub {
 	last_is($_, { id => 7 }, "$_: its changes are sent") foreach sort keys %ways;
 	is(scalar(() = consume("ruled_$_.public.exchanged")), $records{$_} + 1,
 		"$_: a key that was hidden only between two commands causes no snapshot") foreach @databases;
+	is(query($node, q(SELECT hint FROM kafka.warnings WHERE hint ~ 'needs a key|relay store'), database => $_), '',
+		"$_: no hint dates from the time without a key") foreach @databases;
 	drop(keys %ways);
 };
 
