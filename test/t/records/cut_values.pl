@@ -82,6 +82,7 @@ query($node, q(INSERT INTO t VALUES (1, 0, repeat('a', 2000000), repeat('b', 100
 follow_state_hint($node, 'cv', 'failed', [ qr/cut_large_values/, qr/resume/ ]);
 is(list_events('cv.public.t')->[0], 'c - ?/1000 pg.cut=["a"]', 'only the largest value is cut');
 like(await_giving_up('t'), qr/^1 rows lack values/, 'auto_repair gives up, and says why');
+cmp_ok(scalar(grep { /^r/ } @{ list_events('cv.public.t') }), '<', 6, '... and does not send the row in each round');
 query($node, 'UPDATE t SET n = 1');
 like(compare('verify', 'cv', 't'), qr/^different\|1\|0\|1 rows lack values that the option cut_large_values/,
 	'verify() tells of the row, also after an UPDATE that leaves the value alone');
