@@ -261,7 +261,8 @@ SELECT :'relay_options' || CASE :'adopt' WHEN 'true' THEN jsonb '{"adopt": true}
 			@> change AS differs,
 		change
 	FROM wanted w,
-		CAST('{"event_triggers": true, "set_replica_identity": false, "store": true, "confirm": "disk"}' AS jsonb) usual,
+		CAST('{"event_triggers": true, "set_replica_identity": false, "store": true, "confirm": "disk"}'
+			AS jsonb) usual,
 		LATERAL (SELECT coalesce(jsonb_object_agg(key, usual -> key), '{}') || :'relay_options'
 			FROM jsonb_object_keys(pg_temp.recall() -> 'options_of_relay') key) c (change),
 		kafka.relays r LEFT JOIN pg_subscription s

@@ -26,7 +26,6 @@
 #include "server/catalog/supplied.h"
 #include "server/catalog/warnings.h"
 #include "server/pg_compat.h"
-#include "server/runtime/table_changes.h"
 #include "server/table/relatives.h"
 #include "sql/tables/sent.h"
 #include "sql/warnings/review.h"
@@ -149,9 +148,6 @@ tk_report_mended_copy(Oid relid, TkCopyDifference difference, bool first, bool l
 			tk_report_to_pipeline(lfirst(lc), relid, difference, first, lost, why);
 	}
 	tk_end_section(&saved);
-
-	/* The option auto_repair has left the table alone meanwhile. */
-	tk_note_table_change();
 }
 
 void

@@ -18,6 +18,7 @@
 #include "server/catalog/members.h"
 #include "server/catalog/supplied.h"
 #include "server/failpoint.h"
+#include "server/runtime/table_changes.h"
 
 /* A table that DDL has locked or changed is tried again soon, and one that has failed later. */
 #define BUSY_RETRY_MS 500
@@ -128,6 +129,8 @@ tk_raise_changed(void)
 bool
 tk_clear_doubt(const TkDoubt *doubt, const char *file)
 {
+	/* The option auto_repair has left the table alone meanwhile. */
+	tk_note_table_change();
 	return tk_relay_query("UPDATE kafka.relay_table SET doubt = NULL, difference = DEFAULT, filled = true, "
 						  "lost = false, failure = NULL, retry_at = NULL, "
 						  "description = jsonb_set(description, '{file}', coalesce($3::jsonb, description -> 'file')) "

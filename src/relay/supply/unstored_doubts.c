@@ -14,7 +14,6 @@
 #include "relay/watch.h"
 #include "server/catalog/supplied.h"
 #include "server/runtime/clock.h"
-#include "server/runtime/table_changes.h"
 #include "server/subtransaction.h"
 #include "server/table/relatives.h"
 #include "sql/tables/sent.h"
@@ -94,7 +93,6 @@ warn_pipelines(const TkDoubt *doubt, bool is_empty)
 			tk_report_to_pipeline(table, relid, difference, false, doubt->lost, doubt->why);
 	}
 	tk_end_section(&saved);
-	tk_note_table_change();
 }
 
 static bool
