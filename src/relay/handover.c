@@ -58,7 +58,7 @@ static bool
 write_notes(void *arg)
 {
 	const TkRelay *relay = (const TkRelay *) arg;
-	const char *present = tk_text_at(tk_relay_query("SELECT * FROM kafka.relay_stamp_notes()", TK_NO_ARGS), 0, 0);
+	const char *present = tk_text_at(tk_relay_query("SELECT kafka.relay_stamp_notes()", TK_NO_ARGS), 0, 0);
 	const char *notes;
 
 	if (strcmp(present, stamp) == 0 || !tk_has_source_function(tk_control, relay, "keep_notes"))
