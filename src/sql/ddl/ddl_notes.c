@@ -30,6 +30,7 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/gate.h"
+#include "server/catalog/handover.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
 #include "server/catalog/rows.h"
@@ -412,6 +413,12 @@ tk_report_ddl(const Node *stmt)
 	if (creating_extension)
 		return;
 	CommandCounterIncrement();
+
+	/* A worker learns only at its start that its progress records shall have the position of a relay's source. */
+	if (stmt != NULL && IsA(stmt, AlterExtensionStmt) && tk_is_replaceable() &&
+		strcmp(((const AlterExtensionStmt *) stmt)->extname, "transactional_kafka") == 0 &&
+		TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		tk_all_definitions_change();
 	taken.moved = tk_take_notes(TK_NOTE_MOVED);
 	note_moves(taken.moved);
 	taken.events = tk_take_payloads(TK_NOTE_EVENTLESS);

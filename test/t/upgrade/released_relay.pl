@@ -206,6 +206,8 @@ sub update_running_relay
 	wait_until { !query($source, q(SELECT count(*) FROM pg_stat_activity WHERE query = 'SELECT work()')) }
 	'the end of the load';
 	has_each_change_once('after the update', $copies);
+	like((consume(query($relay, 'SELECT progress_topic FROM kafka.pipeline_state')))[-1]{payload},
+		qr{"source_lsn":"0/\w\w+"}, "the progress record has the source's position");
 
 	$relay->restart;
 	migrate('restarted');
@@ -259,6 +261,32 @@ subtest 'a relay of 1.5 with a role of its own' => sub {
 			run_script_hint($relay, $source, $hint);
 			relay_becomes($relay, qr/^running\|\|/, '... until that has run');
 		});
+};
+
+subtest 'a lost relay of 1.5' => sub {
+	start_servers('updated_lost', '1.5');
+	my %options = (include => '.*', topic_partitions => 1,
+		tables => { outbox => { route => 'outbox', outbox => { topic => "$name.events" } } });
+
+	$source->safe_psql('postgres', $application);
+	my $create = prepare_own_role();
+	query($relay, $create);
+	create_pipeline($relay, $name, options => \%options);
+	catch_up($relay);
+	my $before = () = consume("$name.events");
+	lose_relay($relay, $source);
+	query($source, 'SELECT work()');
+
+	$relay = new_relay('successor');
+	$create =~ s/\)$/, options => '{"adopt": true}')/;
+	run_script_hint($relay, $source, try_sql($relay, $create));
+	like(try_sql($relay, $create), qr/WARNING:  the lost relay has left no notes/, 'the call warns');
+	create_pipeline($relay, $name, options => \%options);
+	catch_up($relay);
+	is(scalar(my @events = consume("$name.events")), $before + 1, "the slot's event is sent, and no older one");
+	is(query($relay, q(SELECT kind FROM kafka.warnings WHERE "table" = 'outbox'::regclass)), 'skipped',
+		'the outbox has a warning');
+	$_->stop foreach $relay, $source;
 };
 
 sub states_become
