@@ -33,18 +33,22 @@ sub await_transactions
 	return;
 }
 
-# A change of the key makes three records with one position. If Debezium is restarted after the first, it leaves out the
-# other two. So the clients wait during each stop after which the connector itself goes on.
-sub stop_between_transactions
+# Calls the function while the clients wait, and the connector has sent all their changes.
+sub between_transactions
 {
+	my ($function) = @_;
 	my $session = open_session($source, 'shop');
 
 	$session->('BEGIN; LOCK orders IN EXCLUSIVE MODE');
 	$worker->catch_up;
-	my $offset = $worker->stop;
+	my $result = $function->();
 	$session->('COMMIT');
-	return $offset;
+	return $result;
 }
+
+# A change of the key makes three records with one position. If Debezium is restarted after the first, it leaves out the
+# other two. So the clients wait during each stop after which the connector itself goes on.
+sub stop_between_transactions { return between_transactions(sub { $worker->stop }); }
 
 sub give_offset
 {
@@ -99,7 +103,10 @@ my $config = JSON::XS::encode_json({
 	'plugin.name' => 'pgoutput', 'database.dbname' => 'shop' });
 my $translation = query($relay, 'SELECT kafka.from_debezium(' . quote($config) . ", 'kafka')");
 like(try_sql($relay, $translation), qr/waits for the connector's offset/, 'the translated pipeline waits');
-like(query($relay, q(SELECT state, found FROM kafka.check('kafka', 'relieved') WHERE item ~ '^keys.*orders')),
+
+# The lowest keys are the newest, so the topic of a connector that lags would have none of the first rows.
+my $check_keys = q(SELECT state, found FROM kafka.check('kafka', 'relieved') WHERE item ~ '^keys.*orders');
+like(between_transactions(sub { query($relay, $check_keys) }),
 	qr/^ok\|\d+ of its newest keys were compared/, 'beside the connector check() finds the same keys');
 is(query($relay, q(SELECT item, found FROM kafka.check('kafka', 'relieved') WHERE state = 'missing')), '',
 	'... and misses nothing');
