@@ -22,7 +22,7 @@
 #include "server/runtime/wal_reader.h"
 #include "server/subtransaction.h"
 
-/* Unless somebody waits for the notes, they take at most this part of the supervisor's time. */
+/* Unless somebody waits for the notes, they take at most this part of a core. */
 #define NOTES_SHARE 20
 #define NOTES_MS 500
 
@@ -76,11 +76,12 @@ static void
 pass_round(const TkRelay *relay)
 {
 	int64		began_us = tk_now_us();
+	int64		cpu_us = tk_cpu_us();
 	const char *late = !relay->confirms_kafka ? NULL :
 	tk_text_at(tk_relay_query(FIND_LATE_PIPELINE, TK_ARGS(psprintf(TK_LSN, LSN_FORMAT_ARGS(in_round[0].own)))), 0, 0);
 	const ErrorData *error = tk_try_subtransaction(write_notes, (void *) relay);
 
-	due_us = began_us + Max(NOTES_SHARE * (tk_now_us() - began_us), NOTES_MS * 1000);
+	due_us = tk_now_us() + Max(NOTES_SHARE * (tk_cpu_us() - cpu_us), NOTES_MS * 1000);
 	if (error == NULL)
 		TK_SET_RELAY_STATE(noted_us, began_us);
 	if (error == NULL && late == NULL)

@@ -109,7 +109,7 @@
 typedef struct Survey
 {
 	int64		ended_us;
-	int64		took_ms;
+	int64		took_ms[2];		/* the last time, and the time before */
 	char	   *postponed;		/* differences as JSON, or NULL */
 	XLogRecPtr	position;		/* ... which wait until the stream is here */
 } Survey;
@@ -169,7 +169,8 @@ compare_catalogs(const TkRelay *relay, Survey *survey, bool may_postpone)
 	TkTextRows	differences = {0};
 
 	tk_check_rights();
-	survey->took_ms = (tk_now_us() - begun_us) / 1000;
+	survey->took_ms[1] = survey->took_ms[0];
+	survey->took_ms[0] = (tk_now_us() - begun_us) / 1000;
 	wal_end = tk_parse_lsn(tk_text_at(found, 0, 2));
 	if (survey == &full || strcmp(objects, "[]") != 0)
 		differences = tk_relay_query(FIND_DIFFERENCES, TK_ARGS(objects, survey == &full ? "true" : "false"));
@@ -183,11 +184,16 @@ compare_catalogs(const TkRelay *relay, Survey *survey, bool may_postpone)
 	survey->ended_us = tk_now_us();
 }
 
-/* A survey that pauses "factor" times as long as it takes uses this fraction of one of the source's cores. */
+/*
+ * A survey that pauses "factor" times as long as it takes uses this fraction of one of the source's cores.  One slow
+ * answer may be an outage, which must not suspend the surveys for an hour.
+ */
 static bool
 is_due(const Survey *survey, int64 least_ms, int factor)
 {
-	return survey->ended_us == 0 || tk_now_us() >= survey->ended_us + Max(least_ms, factor * survey->took_ms) * 1000;
+	int64		took_ms = Min(survey->took_ms[0], survey->took_ms[1]);
+
+	return survey->ended_us == 0 || tk_now_us() >= survey->ended_us + Max(least_ms, factor * took_ms) * 1000;
 }
 
 static bool

@@ -1,7 +1,7 @@
 /*
  * confirmation.c
- *	  Keeps the source's slot before what the relay's standbys lack,
-	 and with "confirm": "kafka" before what Kafka lacks.
+ *	  Keeps the source's slot before what the relay's standbys lack, and with "confirm": "kafka" before what Kafka
+ *	  lacks.
  */
 #include "postgres.h"
 
