@@ -477,6 +477,9 @@ tk_reorder_init(LogicalDecodingContext *ctx, bool other_plugin)
 	ctx->reorder->begin = begin_replay;
 	ctx->reorder->message = replay_message;
 	ctx->reorder->commit = commit_replay;
+
+	/* Before version 16, the block that holds the changes would be freed and set up again for each transaction. */
+	(void) ReorderBufferAllocChange(ctx->reorder);
 }
 
 /* May this record end a transaction?  RUNNING_XACTS ends those that a crash has cut off. */

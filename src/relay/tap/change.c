@@ -12,6 +12,7 @@
 #include "executor/executor.h"
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -21,6 +22,12 @@
 #include "relay/tap/upstream.h"
 #include "server/failpoint.h"
 #include "server/passed_rows.h"
+
+typedef struct Input
+{
+	FmgrInfo	function;
+	Oid			parameter;
+} Input;
 
 static void
 read_message(TkStreamedChange *change, StringInfo body)
@@ -77,6 +84,27 @@ name_column(void *arg)
 			   change->map->remoterel.nspname, change->map->remoterel.relname);
 }
 
+/* PostgreSQL's own types never change, so their input functions are looked up once. */
+Datum
+tk_read_streamed_value(Form_pg_attribute column, char *text)
+{
+	static Input *inputs[FirstGenbkiObjectId];
+	Oid			type = column->atttypid;
+
+	if (type >= lengthof(inputs) || inputs[type] == NULL)
+	{
+		Oid			function;
+		Input		input;
+
+		getTypeInputInfo(type, &function, &input.parameter);
+		if (type >= lengthof(inputs))
+			return OidInputFunctionCall(function, text, input.parameter, column->atttypmod);
+		fmgr_info_cxt(function, &input.function, TopMemoryContext);
+		inputs[type] = memcpy(MemoryContextAlloc(TopMemoryContext, sizeof(Input)), &input, sizeof(Input));
+	}
+	return InputFunctionCall(&inputs[type]->function, text, inputs[type]->parameter, column->atttypmod);
+}
+
 /* A TOASTed value that an UPDATE has left alone is in the message only if the old row has it. */
 static HeapTuple
 build_row(TkStreamedChange *change, const LogicalRepTupleData *data, bool only_identity)
@@ -93,8 +121,6 @@ build_row(TkStreamedChange *change, const LogicalRepTupleData *data, bool only_i
 		bool		is_unchanged = get_status(data, place) == LOGICALREP_COLUMN_UNCHANGED;
 		const LogicalRepTupleData *holder = is_unchanged ? &change->old_data : data;
 		bool		is_uncertain = bms_is_member(i + 1, change->table->uncertain);
-		Oid			input;
-		Oid			parameter;
 
 		nulls[i] = is_uncertain || get_status(holder, place) != LOGICALREP_COLUMN_TEXT;
 		if (nulls[i] && (is_unchanged || is_uncertain))
@@ -103,9 +129,7 @@ build_row(TkStreamedChange *change, const LogicalRepTupleData *data, bool only_i
 		if (nulls[i])
 			continue;
 		change->column = i;
-		getTypeInputInfo(TupleDescAttr(columns, i)->atttypid, &input, &parameter);
-		values[i] = OidInputFunctionCall(input, holder->colvalues[place].data, parameter,
-										 TupleDescAttr(columns, i)->atttypmod);
+		values[i] = tk_read_streamed_value(TupleDescAttr(columns, i), holder->colvalues[place].data);
 	}
 	error_context_stack = context.previous;
 	return heap_form_tuple(columns, values, nulls);
@@ -124,7 +148,8 @@ tk_open_change(TkStreamedTable *table, char kind, StringInfoData body)
 	open_copy(change);
 	if (table->is_supplied)
 		tk_lock_out_supply(RowExclusiveLock);
-	if (kind != LOGICAL_REP_MSG_INSERT)
+	if (kind != LOGICAL_REP_MSG_INSERT &&
+		(change->has_old || table->keeps_rows || change->copy->rd_rel->relreplident == REPLICA_IDENTITY_FULL))
 		change->old = build_row(change, change->has_old ? &change->old_data : &change->new_data, !change->has_old);
 	if (kind != LOGICAL_REP_MSG_DELETE)
 		change->new = build_row(change, &change->new_data, false);
@@ -197,7 +222,7 @@ tk_pass_change(const TkStreamedChange *change, HeapTuple own)
 	(can_be_supplied ? TK_CAN_BE_SUPPLIED : 0);
 	const TkUnknownValues *note = tk_make_passed_note(change->copy, unknown, flags);
 
-	if (change->old != NULL)
+	if (change->kind != LOGICAL_REP_MSG_INSERT)
 		CheckCmdReplicaIdentity(change->copy, new != NULL ? CMD_UPDATE : CMD_DELETE);
 	tk_append_passed_row(message, old, new == NULL ? note : NULL);
 	tk_append_passed_row(message, new, note);

@@ -22,10 +22,13 @@ typedef struct TkStreamedChange
 	LogicalRepRelMapEntry *map;
 	Relation	copy;
 	int			column;			/* the one that is being read */
-	HeapTuple	old;			/* at least the replica identity; NULL: an INSERT */
+	HeapTuple	old;			/* at least the replica identity; NULL: an INSERT, or nothing needs it */
 	HeapTuple	new;			/* NULL: a DELETE */
 	Bitmapset  *unknown;		/* columns whose nulls stand for other values */
 } TkStreamedChange;
+
+/* Returns the value of a copy's column for its text in a message. */
+extern Datum tk_read_streamed_value(Form_pg_attribute column, char *text);
 
 /* Reads the body of the message, and opens the copy.  A snapshot is active until the change is closed. */
 extern TkStreamedChange *tk_open_change(TkStreamedTable *table, char kind, StringInfoData body);

@@ -34,6 +34,7 @@
 #include "utils/snapmgr.h"
 
 #include "relay/copy_rows.h"
+#include "relay/tap/change.h"
 #include "relay/tap/direct.h"
 #include "relay/tap/relations.h"
 #include "relay/tap/upstream.h"
@@ -124,16 +125,10 @@ read_row(EState *estate, const LogicalRepRelMapEntry *map, const LogicalRepTuple
 	{
 		int			place = map->attrmap->attnums[i];
 		int			status = place >= 0 && place < data->ncols ? data->colstatus[place] : LOGICALREP_COLUMN_NULL;
-		Oid			input;
-		Oid			parameter;
 
 		row->tts_isnull[i] = status != LOGICALREP_COLUMN_TEXT;
 		if (status == LOGICALREP_COLUMN_TEXT)
-		{
-			getTypeInputInfo(TupleDescAttr(columns, i)->atttypid, &input, &parameter);
-			row->tts_values[i] = OidInputFunctionCall(input, data->colvalues[place].data, parameter,
-													  TupleDescAttr(columns, i)->atttypmod);
-		}
+			row->tts_values[i] = tk_read_streamed_value(TupleDescAttr(columns, i), data->colvalues[place].data);
 		else if (status == LOGICALREP_COLUMN_UNCHANGED && stored != NULL)
 		{
 			row->tts_values[i] = stored->tts_values[i];
