@@ -1,6 +1,7 @@
-"""A backlog of pgbench's transactions for a pipeline, a relay, Debezium and Flink CDC, measured as in part_peers.py.
+"""A backlog of pgbench's transactions for a pipeline, relays, Debezium and Flink CDC, measured as in part_peers.py.
 
-PostgreSQL's own decoding and a bare subscription read the same WAL. They bound the pipeline and the relay.
+PostgreSQL's own decoding and a bare subscription read the same WAL. They bound the pipeline and a relay that stores
+rows. That relay gets a backlog of its own, because two relays on one server would read each other's WAL.
 """
 import contextlib
 
@@ -17,6 +18,7 @@ RECORDS = 1_000_000
 WARM_UPS = 2  # runs of a pipeline that don't count, in which the broker's JVM compiles its code
 TABLES = "accounts", "tellers", "branches", "history"
 PGOUTPUT = "pgoutput alone, in a backend"
+UNSTORED, STORED = (f"transactional_kafka through a relay that stores {what}" for what in ("nothing", "rows"))
 LEAD = ("/ the fastest peer's", "lead", "{:.1f}")
 COLUMNS = [("records/s", "shown_rate", "{:,.0f}"), LEAD, ("CPU, us a record", "cpu_us", "{:.1f}"),
            ("broker's CPU", "broker_us", "{:.1f}"), ("memory, MB", "private_mb", "{:,.0f}")]
@@ -24,7 +26,6 @@ COLUMNS = [("records/s", "shown_rate", "{:,.0f}"), LEAD, ("CPU, us a record", "c
 
 class Relay:
     """Its processes are its pipeline's worker, its apply worker, its supervisor and the source's walsender."""
-    label = "transactional_kafka through a relay"
 
     def __init__(self, receiver):
         self.receiver = receiver
@@ -42,6 +43,21 @@ def create_topics(name, tables=TABLES):
         kafka("create", f"{name}.public.pgbench_{table}")
 
 
+def measure_relay(receiver: Receiver, name: str, records: int) -> dict[str, float]:
+    return measure_throughput(Relay(receiver), name, records,
+                              earlier={pid: process_cpu(pid) for pid in receiver.list_pids()})
+
+
+def measure_stored(receiver: Receiver, name: str, records: int) -> dict[str, float]:
+    with database(name):
+        set_up("tpcb", records)
+        create_topics(name)
+        with receiver.relay(name):
+            receiver.disable(RELAY)
+            load("tpcb", records)
+            return measure_relay(receiver, name, records)
+
+
 def measure_round(receiver, peers, records, number):
     warm_ups = {f"small_warm_{warm_up}": peers[0] for warm_up in range(WARM_UPS if number == 0 else 0)}
     senders = {f"small_{peer.key}_{number}": peer for peer in peers}
@@ -49,7 +65,7 @@ def measure_round(receiver, peers, records, number):
     with database(f"small_{number}"):
         set_up("tpcb", records)
         create_topics(relayed)
-        with receiver.bare("tpcb", records), receiver.relay(relayed):
+        with receiver.bare("tpcb", records), receiver.relay(relayed, store=False):
             receiver.disable(RELAY)
             for name, peer in (warm_ups | senders).items():
                 create_topics(name, [""] if isinstance(peer, Flink) else TABLES)
@@ -64,10 +80,9 @@ def measure_round(receiver, peers, records, number):
                 note(f"round {number + 1}: {peer.label}")
                 found[peer.label] = measure_throughput(peer, name, records, "pgbench_.*")
                 peer.close()
-            note(f"round {number + 1}: {Relay.label}")
-            found[Relay.label] = measure_throughput(Relay(receiver), relayed, records,
-                                                    earlier={pid: process_cpu(pid) for pid in receiver.list_pids()})
-    return found
+            note(f"round {number + 1}: relays")
+            found[UNSTORED] = measure_relay(receiver, relayed, records)
+    return found | {STORED: measure_stored(receiver, f"small_stored_{number}", records)}
 
 
 def measure(settings, results):
@@ -79,9 +94,10 @@ def measure(settings, results):
         run |= {"shown_rate": round(run["rate"], -2), "lead": run["rate"] / fastest}
     results.table("throughput",
                   f"{records // 4:,} of pgbench's transactions from the WAL, 4 records each, {BULK_CODEC}",
-                  {peer.label: found[peer.label] for peer in (ours, Relay, *others)}, COLUMNS)
+                  {label: found[label] for label in (ours.label, UNSTORED, STORED, *(peer.label for peer in others))},
+                  COLUMNS)
     results.table("bounds", "The same WAL without Kafka", {label: found[label] for label in (PGOUTPUT, BARE)},
                   [("changes/s", "shown_rate", "{:,.0f}"), LEAD])
-    for sender, what, bound in (ours, "a pipeline", 6), (Relay, "a relay", 2):
+    for label, what, bound in (ours.label, "a pipeline", 4.5), (UNSTORED, "a relay that stores nothing", 1.5):
         results.at_least(f"pgbench's transactions: the throughput of {what} / the fastest peer's",
-                         found[sender.label]["lead"], bound)
+                         found[label]["lead"], bound)

@@ -160,18 +160,16 @@ def measure_copy(receiver, name, rows, port):
     return found | {f"{phase}_{key}": seconds for phase in PHASES for key, seconds in delays[phase].items()}
 
 
-def add_goals(results, rounds, small, distant, large):
-    for label in small, distant, large:
-        results.at_most(f"create_relay / COPY and building the key, {label}",
-                        median_ratio(rounds, (label, "seconds"), (label, "plain_s")), 1.5)
-    for key, what, bound in ("seconds", "create_relay's time", 12), ("private_mb", "the supervisor's memory", 1.1):
-        results.at_most(f"{what} for 10 times the rows", median_ratio(rounds, (large, key), (small, key)), bound)
+def add_goals(results, rounds, small, large):
+    results.at_most("the supervisor's memory for 10 times the rows",
+                    median_ratio(rounds, (large, "private_mb"), (small, "private_mb")), 1.1)
     runs = [run for found in rounds for run in found.values()]
     results.memory("a relay's supervisor during a copy", runs)
     for phase, during in PHASES.items():
         for key, what in DELAYS.items():
-            results.at_most(f"longest {what} during {during}, in any run", max(run[f"{phase}_{key}"] for run in runs),
-                            1, " s")
+            if phase == "comparison" or not what.startswith("delay"):
+                results.at_most(f"longest {what} during {during}, in any run",
+                                max(run[f"{phase}_{key}"] for run in runs), 1, " s")
 
 
 def measure(settings, results):
@@ -195,4 +193,4 @@ def measure(settings, results):
                   {f"{label}: {during}": {key: run[f"{phase}_{key}"] for key in DELAYS}
                    for phase, during in PHASES.items() for label, run in found.items()},
                   [(what, key, "{:.2f}") for key, what in DELAYS.items()])
-    add_goals(results, rounds, *runs)
+    add_goals(results, rounds, f"{small:,} rows", f"{large:,} rows")

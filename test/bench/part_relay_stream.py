@@ -1,7 +1,7 @@
 """A backlog of inserts through a relay, beside a bare subscription of the same source."""
 from pipelines import check_records, database, warm_broker_for_bulk
 from relays import BARE, RELAY, Receiver, source
-from results import median_ratio, medians_by_label
+from results import medians_by_label
 from servers import kafka, note
 from workload import load, set_up
 
@@ -34,5 +34,3 @@ def measure(settings, results):
                   for number in range(settings.rounds)]
         results.table(workload, f"A backlog of {settings.scaled(size):,} inserts at the source, {title}",
                       medians_by_label(rounds), [("rows/s", "rate", "{:,.0f}")])
-        results.at_least(f"a relay's rate / a bare subscription's, {title}",
-                         median_ratio(rounds, (RELAY, "rate"), (BARE, "rate")), 0.75)

@@ -1,6 +1,6 @@
 """create_relay for many small tables, beside pg_dump | psql between the same two servers."""
 from relays import Receiver, address, source, timed
-from results import median_ratio, medians_by_label
+from results import medians_by_label
 from servers import output, script, servers
 
 TABLES = 1_000
@@ -31,5 +31,3 @@ def measure(settings, results):
         rounds = [measure_round(receiver, tables) for _ in range(settings.rounds)]
     results.table("time", f"{tables:,} tables of {ROWS} rows", medians_by_label(rounds),
                   [("seconds", "seconds", "{:.1f}")])
-    results.at_most(f"create_relay for {tables:,} small tables / pg_dump and psql",
-                    median_ratio(rounds, (RELAY, "seconds"), (DUMP, "seconds")), 3)

@@ -15,7 +15,7 @@ from typing import Any
 from part_relay_copy import FILL, SEED_ROWS, SIZES, TABLES, TICK_S, Call, Ticker, read_time
 from peers import BULK_CODEC, Debezium
 from pipelines import check_records, create_server
-from relays import Receiver, address, source, timed
+from relays import Receiver, address, create_relay, source, timed
 from results import Results, median_ratio, medians_by_label
 from servers import kafka, note, script, servers, sql, wait_until
 from usage import Meter
@@ -79,7 +79,7 @@ def watched_disk(receiver: Receiver) -> Iterator[Run]:
 def measure_snapshot(receiver: Receiver, name: str, rows: int, ticks: Ticks) -> Run:
     with watched_disk(receiver) as peaks:
         begun = time.time()
-        receiver.sql("relay", f"""CALL kafka.create_relay('bench', '{address()}', options => '{{"store": false}}')""",
+        receiver.sql("relay", create_relay(store=False),
                      f"""CALL kafka.create_pipeline('{name}', 'kafka', options => '{{"include": ".*"}}')""")
         snapshot = Call(receiver, AWAIT)
         while not ticks.written or not snapshot.is_over():

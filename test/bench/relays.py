@@ -1,6 +1,7 @@
 """The second server, on which relays and bare subscriptions read the first. Both servers have fsync on."""
 import contextlib
 import functools
+import json
 import os
 import time
 
@@ -22,8 +23,8 @@ def address(port=None):
     return f"host=127.0.0.1 port={port or os.environ['PGPORT']} user=bench dbname={os.environ['PGDATABASE']}"
 
 
-def create_relay(port=None):
-    return f"CALL kafka.create_relay('bench', '{address(port)}')"
+def create_relay(port=None, **options):
+    return f"CALL kafka.create_relay('bench', '{address(port)}', options => '{json.dumps(options)}')"
 
 
 def timed(function, *arguments):
@@ -98,10 +99,10 @@ class Receiver:
                 self.sql("relay", "CALL kafka.drop_relay('bench')")
 
     @contextlib.contextmanager
-    def relay(self, pipeline=None):
+    def relay(self, pipeline=None, **options):
         """Makes a relay of the current database, and gives the seconds that this has taken."""
         with self.awaiting_relay(pipeline):
-            yield timed(self.sql, "relay", create_relay())
+            yield timed(self.sql, "relay", create_relay(**options))
 
     @contextlib.contextmanager
     def bare(self, workload, size):
