@@ -23,7 +23,7 @@ read_row(ReorderBuffer * reorder, StringInfo rest)
 }
 
 void
-tk_queue_passed_change(LogicalDecodingContext *ctx, const TkPassedHead *head, StringInfo rest)
+tk_queue_passed_change(LogicalDecodingContext *ctx, const TkPassedHead * head, StringInfo rest)
 {
 	ReorderBuffer *reorder = ctx->reorder;
 	ReorderBufferTXN *txn = reorder->by_txn_last_txn;

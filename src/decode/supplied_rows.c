@@ -24,7 +24,7 @@
 #define BATCH_ROWS 256
 
 bool
-tk_is_supply_of_others(const TkPassedHead *head, StringInfoData rest)
+tk_is_supply_of_others(const TkPassedHead * head, StringInfoData rest)
 {
 	TkSupplyHead supply;
 

@@ -161,5 +161,5 @@ tk_cut_large_values(const TkChangeId *id, const TkChange *change, Oid leaf, TkRe
 	/* If only the broker knows the limit, its refusal lets the next start cut records of this size. */
 	if (tk_batch_limit(route) == 0)
 		tk_note_extras(id, Max(records[0].key.len + records[0].value.len,
-									 records[n - 1].key.len + records[n - 1].value.len));
+							   records[n - 1].key.len + records[n - 1].value.len));
 }

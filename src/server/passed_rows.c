@@ -39,7 +39,7 @@ tk_shrink_passed_row(Relation copy, HeapTuple row, Bitmapset **unknown)
 	for (int i = 0; i < columns->natts; i++)
 	{
 		Size		len = nulls[i] || TupleDescAttr(columns, i)->attlen != -1 ? 0 :
-			VARSIZE_ANY(DatumGetPointer(values[i]));
+		VARSIZE_ANY(DatumGetPointer(values[i]));
 
 		if (len > BLCKSZ && size + len > ROW_MAX)
 		{
@@ -130,7 +130,7 @@ tk_write_passed_rows(StringInfo message)
 }
 
 bool
-tk_open_passed_rows(XLogReaderState *record, TkPassedHead *head, StringInfo rest)
+tk_open_passed_rows(XLogReaderState *record, TkPassedHead * head, StringInfo rest)
 {
 	xl_logical_message *message = (xl_logical_message *) XLogRecGetData(record);
 

@@ -223,7 +223,10 @@ make_attempts(TkComparison *c, bool rows_too)
 			tk_compare_in_rounds(c);
 		futile = c->repaired + c->deleted > mended ? 0 : futile + 1;
 
-		/* Cut rows would only be cut again.  A user's call tries on, because the user may just have raised a limit. */
+		/*
+		 * Cut rows would only be cut again.  A user's call tries on, because the user may just have raised a
+		 * limit.
+		 */
 		if (c->request->automatic && rows_too && c->mendable == c->found.cut)
 			return;
 	}

@@ -41,7 +41,7 @@ typedef struct ApiVersions
 	int16_t		request;
 	int16_t		oldest;
 	int16_t		newest;
-} ApiVersions;
+}			ApiVersions;
 
 /* These are the last versions without topic ids.  librdkafka 2.5 would fetch by id even if it has none. */
 static const struct
@@ -59,7 +59,7 @@ static Sorter real_qsort;
 static _Thread_local bool serves_our_handle;
 
 static void
-lower_version(ApiVersions *api)
+lower_version(ApiVersions * api)
 {
 	for (size_t i = 0; i < sizeof(without_ids) / sizeof(without_ids[0]); i++)
 	{
@@ -88,12 +88,13 @@ open_socket(int domain, int type, int protocol, void *opaque)
 }
 
 /* Returns the segment of this type that contains the address, or NULL. */
-static const ElfW(Phdr) *
+static const
+ElfW(Phdr) *
 find_segment(const struct dl_phdr_info *library, uint32_t type, uintptr_t address)
 {
 	for (int i = 0; i < library->dlpi_phnum; i++)
 	{
-		const ElfW(Phdr) *segment = &library->dlpi_phdr[i];
+		const		ElfW(Phdr) * segment = &library->dlpi_phdr[i];
 
 		if (segment->p_type == type && address - (library->dlpi_addr + segment->p_vaddr) < segment->p_memsz)
 			return segment;
@@ -103,7 +104,7 @@ find_segment(const struct dl_phdr_info *library, uint32_t type, uintptr_t addres
 
 /* The dynamic linker has made a page read-only if the page's last byte is in the segment PT_GNU_RELRO. */
 static bool
-replace_pointer(const struct dl_phdr_info *library, Sorter *pointer)
+replace_pointer(const struct dl_phdr_info *library, Sorter * pointer)
 {
 	uintptr_t	size = (uintptr_t) sysconf(_SC_PAGESIZE);
 	uintptr_t	page = (uintptr_t) pointer & ~(size - 1);
@@ -130,7 +131,7 @@ replace_in_library(struct dl_phdr_info *library, size_t size, void *address_in_l
 		return 0;
 	for (int i = 0; i < library->dlpi_phnum; i++)
 	{
-		const ElfW(Phdr) *segment = &library->dlpi_phdr[i];
+		const		ElfW(Phdr) * segment = &library->dlpi_phdr[i];
 		uintptr_t	start = library->dlpi_addr + segment->p_vaddr;
 		Sorter	   *pointer = (Sorter *) ((start + sizeof(Sorter) - 1) & ~(sizeof(Sorter) - 1));
 

@@ -284,7 +284,9 @@ is_cut(const TkValue *value)
 static TkPiece
 get_cut_piece(const TkColumnPlan *column)
 {
-	return column->cut_len > 0 ? (TkPiece) {column->placeholder.at, column->cut_len} : column->unknown;
+	TkPiece		cut = {column->placeholder.at, column->cut_len};
+
+	return column->cut_len > 0 ? cut : column->unknown;
 }
 
 /* Returns a column's value in the old tuple, or NULL if the WAL doesn't have it. */

@@ -53,7 +53,7 @@ typedef struct Supply
 	const char *demand;			/* JSON */
 	const char *source_key;		/* of the earlier reads, or NULL */
 	TkHeldRows	held;
-} Supply;
+}			Supply;
 
 typedef struct Turn
 {
@@ -72,7 +72,7 @@ tk_announce_demand(void)
 }
 
 static void
-warn_of_refusal(const Supply *supply, const char *why, const char *hint)
+warn_of_refusal(const Supply * supply, const char *why, const char *hint)
 {
 	Oid			relid = supply->read.doubt->table.copy;
 	bool		by_keys = supply->head.snapshot == 0;
@@ -149,7 +149,7 @@ pass_rows(void *arg)
 static bool
 postpone_supply(void *arg)
 {
-	const Supply *supply = (const Supply *) arg;
+	const		Supply *supply = (const Supply *) arg;
 	const TkRead *read = &supply->read;
 	int			code = read->doubt->error->sqlerrcode;
 
@@ -225,7 +225,7 @@ serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
 
 /* The commit is flushed, because a session that sees the wanted keys gone waits only for flushed WAL. */
 static void
-conclude_supply(Supply *supply, bool has_passed)
+conclude_supply(Supply * supply, bool has_passed)
 {
 	TkRead	   *read = &supply->read;
 

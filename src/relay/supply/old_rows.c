@@ -38,7 +38,7 @@ check_full_identity(Oid relid)
 }
 
 void
-tk_guard_old_rows(const AlterTableStmt *stmt)
+tk_guard_old_rows(const AlterTableStmt * stmt)
 {
 	const ListCell *lc;
 

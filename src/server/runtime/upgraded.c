@@ -134,7 +134,10 @@ tk_take_over_upgraded(int elevel)
 	if (!OidIsValid(tk_lock_catalog()))
 		return;
 
-	/* This comes before any write, because a single row of ours stops a subscriber to a publication FOR ALL TABLES. */
+	/*
+	 * This comes before any write, because a single row of ours stops a subscriber to a publication FOR ALL
+	 * TABLES.
+	 */
 	tk_hide_own_tables();
 	n = tk_execute(&find, values, NULL, false);
 	if (n > 0 && !has_column())

@@ -294,14 +294,14 @@ tk_was_born_published(const TkDefinition *d, Oid relid, const TkSurvey *survey)
 }
 
 static void
-add_writer(ArrayBuildState * writers, TransactionId xid)
+add_writer(ArrayBuildState *writers, TransactionId xid)
 {
 	(void) accumArrayResult(writers, TransactionIdGetDatum(xid), false, XIDOID, CurrentMemoryContext);
 }
 
 /* Adds the transaction that has written the row, and releases it.  Returns false if there is none. */
 static bool
-add_row(ArrayBuildState * writers, HeapTuple row)
+add_row(ArrayBuildState *writers, HeapTuple row)
 {
 	if (!HeapTupleIsValid(row))
 		return false;
@@ -315,7 +315,7 @@ add_row(ArrayBuildState * writers, HeapTuple row)
  * matter: under its own name it is published whatever it is a partition of.
  */
 static List *
-add_publishers(ArrayBuildState * writers, const TkDefinition *d, Oid relid)
+add_publishers(ArrayBuildState *writers, const TkDefinition *d, Oid relid)
 {
 	Publication *published = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
 	List	   *tables = NIL;

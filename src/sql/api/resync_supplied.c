@@ -60,7 +60,7 @@ tk_refuse_supplied_subqueries(Oid relid, const char *condition)
 {
 	SPIPlanPtr	plan = SPI_prepare(psprintf("SELECT FROM %s WHERE (%s\n)", tk_qualified_name(relid), condition), 0,
 								   NULL);
-	const CachedPlanSource *source = linitial(SPI_plan_get_plan_sources(plan));
+	const		CachedPlanSource *source = linitial(SPI_plan_get_plan_sources(plan));
 	ListCell   *lc;
 
 	foreach(lc, tk_tables_below(list_delete_oid(list_copy(source->relationOids), relid)))
@@ -85,8 +85,8 @@ make_row_array(Relation root, Relation leaf, const List *rows)
 
 	foreach(lc, rows)
 		values[foreach_current_index(lc)] =
-			heap_copy_tuple_as_datum(map != NULL ? execute_attr_map_tuple(lfirst(lc), map) : lfirst(lc),
-									 RelationGetDescr(root));
+		heap_copy_tuple_as_datum(map != NULL ? execute_attr_map_tuple(lfirst(lc), map) : lfirst(lc),
+								 RelationGetDescr(root));
 	return PointerGetDatum(construct_array(values, list_length(rows), root->rd_rel->reltype, -1, false,
 										   TYPALIGN_DOUBLE));
 }

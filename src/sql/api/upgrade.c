@@ -208,8 +208,9 @@ object_access(ObjectAccessType access, Oid classId, Oid objectId, int subId, voi
 		prepare_slots();
 
 	/*
-	 * pg_upgrade creates our tables anew, and adds each table by ALTER EXTENSION.  Hide the tables now: pg_upgrade
-	 * keeps the slots of other consumers, and a session may write to our tables before the first scout runs.
+	 * pg_upgrade creates our tables anew, and adds each table by ALTER EXTENSION.  Hide the tables now:
+	 * pg_upgrade keeps the slots of other consumers, and a session may write to our tables before the first scout
+	 * runs.
 	 */
 	if (access == OAT_POST_ALTER && classId == ExtensionRelationId && objectId == tk_extension_oid())
 	{

@@ -186,7 +186,7 @@ tk_note_dropped_table(Oid relid)
 
 /* This function and the next one enclose the copying of masks: see tk_list_exposed_relatives(). */
 static List *
-list_exposed(const List *ruled_pipelines, const TkRelinking *change)
+list_exposed(const List *ruled_pipelines, const TkRelinking * change)
 {
 	List	   *exposed = NIL;
 	const ListCell *lc;
@@ -264,7 +264,7 @@ was_sent_with_root(const TkDefinition *d, Oid relid, Oid parent)
 /* keep: one of the functions of ruled_names.h */
 static void
 follow_rules(const Pipelines *pipelines, void (*keep) (const TkDefinition *, const TkRelinking *, Oid),
-			 const TkRelinking *change, Oid parent)
+			 const TkRelinking * change, Oid parent)
 {
 	ListCell   *lc;
 
@@ -287,7 +287,7 @@ follow_rules(const Pipelines *pipelines, void (*keep) (const TkDefinition *, con
  * other columns.  If it was sent under its own name, it keeps all its masks, and the ancestors' only fill the gaps.
  */
 static void
-keep_masks(const Pipelines *pipelines, const TkRelinking *change, Oid parent)
+keep_masks(const Pipelines *pipelines, const TkRelinking * change, Oid parent)
 {
 	Oid			relid = change->relid;
 	List	   *above = tk_tables_above(list_make1_oid(parent));
@@ -308,13 +308,16 @@ keep_masks(const Pipelines *pipelines, const TkRelinking *change, Oid parent)
 }
 
 static void
-add_link(TkRelinking *change, List **parents, const AlterTableStmt * stmt, Node *named)
+add_link(TkRelinking * change, List **parents, const AlterTableStmt * stmt, Node *named)
 {
 	Oid			altered = RangeVarGetRelid(stmt->relation, NoLock, true);
 	bool		is_parent = IsA(named, PartitionCmd);
 	Oid			other;
 
-	/* After ALTER TABLE IF EXISTS of a missing table, nobody has checked that the user may look up the other name. */
+	/*
+	 * After ALTER TABLE IF EXISTS of a missing table, nobody has checked that the user may look up the other
+	 * name.
+	 */
 	if (!OidIsValid(altered))
 		return;
 	other = RangeVarGetRelid(is_parent ? castNode(PartitionCmd, named)->name : castNode(RangeVar, named), NoLock, true);

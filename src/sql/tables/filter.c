@@ -203,7 +203,7 @@ refuse_enums(Node *filter, const Source *source)
 
 	foreach(lc, pull_var_clause(filter, 0))
 	{
-		const Var  *column = lfirst_node(Var, lc);
+		const		Var *column = lfirst_node(Var, lc);
 
 		if (type_is_enum(getBaseType(column->vartype)))
 			ereport(ERROR,

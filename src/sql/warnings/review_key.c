@@ -99,7 +99,10 @@ review_uniqueness(TkReview *review, const List *key)
 	}
 	else if (tk_is_altered_at_source(RelationGetRelid(review->member)))
 	{
-		/* An index on the copy would refuse rows that the source has, and the source's other indexes aren't copied. */
+		/*
+		 * An index on the copy would refuse rows that the source has, and the source's other indexes aren't
+		 * copied.
+		 */
 		cause = "neither its primary key nor its replica identity covers it";
 		remedy = psprintf("If a unique index at the source keeps the key unique, %s. Create no index on the relay.",
 						  tk_propose_dismissal(review->table->d, TK_WARNING_KEY_NOT_UNIQUE, review->table->relid));
