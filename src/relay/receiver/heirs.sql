@@ -277,7 +277,7 @@ DECLARE
 			THEN 'the slot of its lost relay no longer has transactions that Kafka may lack' END;
 BEGIN
 	-- Calls such as set_table() have only restored the lost pipeline's definition.
-	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind IN ('redefined', 'sent_otherwise')
+	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind = 'redefined'
 		AND NOT (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = id);
 	PERFORM kafka.relay_warn(id, root, kind, why, members) FROM kafka.relay_list_first_warnings(p, gap);
 	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox)

@@ -6,7 +6,7 @@
  *	ALTER TABLE orders RENAME total TO amount;							-- no rule allows the new name
  *
  * The rows of kafka.pipeline_columns are compared before and after, for the tables that the change concerns.  Nobody
- * reads the messages of a relay's apply worker, so that process stores them as the warning sent_otherwise.
+ * reads the messages of a relay's apply worker, so those of its migrations are stored as the warning sent_otherwise.
  *
  * A column that is revealed only because no rule matches it is more often a slip than a decision.  It gives the warning
  * rule_lost in the same transaction, and so auto_repair never sees the new rules without that warning.
@@ -232,7 +232,7 @@ report_differences(const TkSentTable *table, const NotedTable *before, const Lis
 									tk_propose_new_topic(d, table->relid));
 	}
 	warning.reason = psprintf("table %s is now sent with %s", tk_qualified_name(before->relid), changes->data);
-	if (MyBackendType == B_BG_WORKER)
+	if (before->is_migration && MyBackendType == B_BG_WORKER)
 		store_message(d, &warning);
 	else
 		ereport(before->is_migration ? WARNING : NOTICE,

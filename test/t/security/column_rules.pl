@@ -172,6 +172,23 @@ subtest 'a migration says what it hides' => sub {
 	is(read_warning(qw(postgres orders sent_otherwise reason)), '', 'a new column is no existing one');
 };
 
+subtest 'a call by a background process is no migration' => sub {
+	plan skip_all => 'a trigger needs stored rows' if $is_unstored;
+	my $hide = q(kafka.set_table('ruled_postgres', 'public.orders', '{"mask": {"total": "omit"}}'));
+	my $log = -s $node->logfile;
+
+	migrate('CREATE TABLE jobs (id int PRIMARY KEY)');
+	query($node, "CREATE FUNCTION hide() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET log_min_messages = notice
+		AS \$\$ BEGIN PERFORM $hide; RETURN NULL; END \$\$;
+		CREATE TRIGGER hide AFTER INSERT ON jobs FOR EACH ROW EXECUTE FUNCTION hide();
+		ALTER TABLE jobs ENABLE ALWAYS TRIGGER hide");
+	migrate('INSERT INTO jobs VALUES (1)');
+	like(slurp_file($node->logfile, $log), qr/NOTICE: .*"total" omitted instead of in clear/, 'the caller is told');
+	is(read_warning(qw(postgres orders sent_otherwise reason)), '', '... and nothing is stored');
+	query($node, q(SELECT kafka.unmask('ruled_postgres', 'orders', '{total}')));
+	drop('jobs');
+};
+
 subtest 'a key is widened through a new column' => sub {
 	my %ways = (
 		at_once => 'BEGIN; @ DROP id, ADD PRIMARY KEY (wide); @ RENAME wide TO id; COMMIT',
