@@ -54,7 +54,8 @@ CREATE TABLE ranks (id int PRIMARY KEY DEFERRABLE, v int);
 ALTER TABLE ranks REPLICA IDENTITY FULL;
 INSERT INTO items VALUES (1, 1), (2, 2);
 INSERT INTO kept VALUES (1, 1);
-CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text DEFAULT 'st', aggregateid text DEFAULT 'k', payload serial)
+CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text DEFAULT 'storing', aggregateid text DEFAULT 'k',
+	payload serial)
 	PARTITION BY RANGE (id);
 CREATE SCHEMA aside;
 CREATE TABLE aside.events (LIKE outbox INCLUDING ALL);
@@ -136,7 +137,7 @@ is(query($relay, q(SELECT count(*) FROM kafka.kept_keys WHERE "table" = 'items':
 	'after a lost slot stale keys stay');
 is(warnings_after(), 'aside.late skipped, items skipped, made skipped, outbox skipped, ranks skipped',
 	'... and the tables with rows have warnings');
-is(join(' ', sort map { $_->{payload} =~ tr/"//dr } consume('outbox.event.st')), '1 2 3 4',
+is(join(' ', sort map { $_->{payload} =~ tr/"//dr } consume('outbox.event.storing')), '1 2 3 4',
 	'the outbox has sent each event once');
 
 sub await_stored
