@@ -96,7 +96,7 @@ compare_surroundings(const TkDefinition *d)
 	if (now.alterations != at_start.alterations || d->generation != tk_pipeline->definition->generation)
 		return NULL;
 	return tk_pipeline->entry->verifying.verifier != 0 ? "a repair needs a topic that is missing" :
-		"a command needs its database without connections";
+		"a command needs its database without connections, or its relay has a new position";
 }
 
 static bool
