@@ -703,19 +703,51 @@ check_default_key(const TkDefinition *d, const Publication *publication, Oid rel
 
 /* Only the encoder knows what a format makes of names, so it plans the table's keys. */
 static bool
-has_clashing_tag(const TkSentTable *table, const TkKeyTag *tag)
+has_clashing_key(const TkSentTable *table, const TkKeyTag *tag, Oid leaf)
 {
 	TkRelation *shape = tk_describe_shape(table);
 	const TkRowPlan *plan;
 
 	if (shape == NULL)
 		return false;
-	tk_describe_shape_key(table, shape, NIL);
+	tk_describe_shape_key(table, shape, list_make1_oid(leaf));
 	if (tk_has_field_names(table->options->format))
 		tk_set_field_names(table->d->pipeline_id, shape);
 	shape->key_tag = *tag;
 	plan = tk_plan_sent_shape(table, shape);
 	return (plan->key_plan != NULL ? plan->key_plan : plan)->tag_clashes;
+}
+
+/* The partitions of a root without a key may have different keys of their own.  A new column needs a new plan. */
+static bool
+has_clashing_tag(const TkSentTable *table, const TkKeyTag *tag)
+{
+	bool		primary = table->d->routing.primary_key;
+	Relation	root = RelationIdGetRelation(table->relid);
+	bool		clashes = has_clashing_key(table, tag, table->relid);
+	List	   *planned = NIL;
+	ListCell   *lc;
+
+	if (!RelationIsValid(root))
+		return false;
+	foreach(lc, tk_own_key(root, primary) == NIL ? tk_sent_leaves(table) : NIL)
+	{
+		Relation	leaf = RelationIdGetRelation(lfirst_oid(lc));
+		ListCell   *column;
+
+		if (!RelationIsValid(leaf))
+			continue;
+		foreach(column, tk_own_key(leaf, primary))
+		{
+			if (tk_has_column(planned, lfirst(column)))
+				continue;
+			planned = lappend(planned, lfirst(column));
+			clashes |= has_clashing_key(table, tag, lfirst_oid(lc));
+		}
+		RelationClose(leaf);
+	}
+	RelationClose(root);
+	return clashes;
 }
 
 /* Shapes and plans are large, and a topic may have thousands of tables. */
