@@ -85,8 +85,14 @@ my %values = (
 	'bigint[]' => sub { one_of(map { "'$_'::bigint[]" } '{}', '{1}', '{NULL}') },
 	'integer[]' => sub { one_of(map { "'$_'::integer[]" } '{}', '{1}', '{NULL}', '{0,-1,2147483647}') },
 	'"char"' => sub { one_of(map { qq('$_'::"char") } '', 'f', 'x') },
+	'kafka.relay_doubt_kind' => sub { one_of("'refill'", "'none'") },
 	oid => sub { one_of('0', '1417', '1418', '4294967295') },
 	cstring => sub { "'" . random_json(0) . "'" });
+
+foreach my $type (qw(kafka.pipeline kafka.relay_heir kafka.relay_supply kafka.relay_table))
+{
+	$values{$type} = sub { "jsonb_populate_record(NULL::$type, '" . random_json(0) . "')" };
+}
 
 # all functions except those whose arguments or calls SQL doesn't have
 my @functions;
@@ -106,7 +112,7 @@ SQL
 }
 cmp_ok(scalar @functions, '>', 20, 'functions to call');
 my @unknown = grep { !$values{$_} } map { @{ $_->{types} } } @functions;
-is_deeply(\@unknown, [], 'the type of each argument is known here');
+is("@unknown", '', 'the type of each argument is known here');
 
 sub random_call
 {
