@@ -14,6 +14,7 @@
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "replication/logicalproto.h"
+#include "replication/worker_internal.h"
 #include "storage/buffile.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
@@ -24,6 +25,15 @@
 
 /* 'w', two positions and a time */
 #define HEADER_LEN 25
+
+/* The places of that time, and of the commit's time in a Begin message */
+#define SENT_AT 17
+#define COMMITTED_AT (HEADER_LEN + 9)
+
+/* If the walsender sends a small transaction so long after its commit, the next messages get some time to gather. */
+#define LATE_MS 1000
+#define SMALL_BYTES 2048
+#define GATHER_US 5000
 
 WalReceiverFunctionsType *tk_receiver = NULL;
 const TkRelay *tk_tapped_relay = NULL;
@@ -115,6 +125,34 @@ replay_message(void)
 	return message;
 }
 
+static TimestampTz
+read_time(StringInfoData body, int place)
+{
+	body.cursor = place;
+	return pq_getmsgint64(&body);
+}
+
+/*
+ * The worker passes changes faster than a walsender sends them, so in a backlog it would be woken for most messages.
+ * Large transactions get no pause, because they could fill the socket meanwhile and hold the walsender up.
+ */
+static void
+gather_backlog(TkStreamMessage message)
+{
+	static int64 room = 0;		/* bytes until the late transaction is large */
+	StringInfoData body;
+
+	room -= message.len;
+	if (tk_open_message(message, &body) == LOGICAL_REP_MSG_BEGIN)
+		room = TimestampDifferenceExceeds(read_time(body, COMMITTED_AT), read_time(body, SENT_AT), LATE_MS) ?
+			SMALL_BYTES : 0;
+	else if (message.len == 0 && room > 0 && !in_remote_transaction)
+	{
+		room = 0;
+		pg_usleep(GATHER_US);
+	}
+}
+
 /* For each message that is stored the worker gets a keepalive, so that it doesn't take the source for silent. */
 TkStreamMessage
 tk_read_stream(WalReceiverConn *conn, pgsocket *socket)
@@ -126,6 +164,7 @@ tk_read_stream(WalReceiverConn *conn, pgsocket *socket)
 	if (tk_has_read_ahead())
 		return replay_message();
 	message.len = (tk_receiver->walrcv_receive) (conn, &message.data, socket);
+	gather_backlog(message);
 	if (ahead == NULL || (kind = tk_open_message(message, &body)) == 0)
 		return message;
 	store_message(message, kind);
