@@ -45,6 +45,10 @@
 /* Without the option checkpoint_interval, the interval is this at most. */
 #define INTERVAL_MAX_MS 100
 
+/* In a backlog the longest interval is this part of the lag, up to a bound. */
+#define LAG_PARTS 10
+#define BACKLOG_INTERVAL_MAX_MS 500
+
 #define RECREATE_HINT "CALL kafka.drop_pipeline(), and create the pipeline again."
 
 static TkPipeline pipeline;
@@ -374,4 +378,14 @@ tk_pipeline_load(void)
 	if (wanted)
 		load_timelines(&pipeline.remembered);
 	return wanted;
+}
+
+/* A Kafka transaction costs the broker as much as thousands of records, so fewer of them end a backlog earlier. */
+void
+tk_adapt_interval_to_lag(int64 lag_us)
+{
+	int64		ms = Min(lag_us / LAG_PARTS / 1000, Min(BACKLOG_INTERVAL_MAX_MS, pipeline.transaction_timeout / 8));
+
+	if (pipeline.policy.adapts)
+		pipeline.policy.interval_us = Max(ms, INTERVAL_MAX_MS) * 1000;
 }

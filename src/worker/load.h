@@ -37,4 +37,7 @@ extern List *tk_pipeline_load_tables(void);
  */
 extern void tk_pipeline_load_planned(const struct TkDefinition *d, const List *tables);
 
+/* Sets the longest default checkpoint_interval by the age of the transaction that was decoded last. */
+extern void tk_adapt_interval_to_lag(int64 lag_us);
+
 #endif							/* TK_LOAD_H */

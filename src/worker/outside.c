@@ -57,6 +57,7 @@
 #include "worker/failures.h"
 #include "worker/identity_retry.h"
 #include "worker/lastcall.h"
+#include "worker/load.h"
 #include "worker/relayed.h"
 #include "worker/restarts.h"
 #include "worker/schema_watch.h"
@@ -343,6 +344,7 @@ tk_read_wal(uint64_t limit)
 			tk_snapshot_note_repeated();
 			store_notes();
 			watch_amid_backlog();
+			tk_adapt_interval_to_lag(tk_emitted->processing_us - tk_emitted->commit_us);
 			break;
 		case TK_WAL_DRY:
 			tk_follow_table_edits();	/* snapshots and repairs read today's tables next */
