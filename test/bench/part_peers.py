@@ -17,6 +17,17 @@ COLUMNS = [("records/s", "shown_rate", "{:,.0f}"), ("a pipeline is faster by", "
            ("bytes a record", "bytes_a_record", "{:.0f}"), ("memory, MB", "private_mb", "{:,.0f}")]
 
 
+def find_middle(peer, arrivals: list[float]) -> int:
+    """Returns the place among the sorted arrivals from which the rate counts.
+
+    The records of a Kafka transaction arrive together, though they were made earlier. That shortens the second half.
+    A JVM's last commit waits for its timer, which makes up for that. Ours doesn't, so its half begins before a pause.
+    """
+    if isinstance(peer, Debezium | Flink):
+        return len(arrivals) // 2
+    return max(range(len(arrivals) * 2 // 5, len(arrivals) * 3 // 5), key=lambda at: arrivals[at + 1] - arrivals[at])
+
+
 def measure_throughput(peer, name, rows, table="orders", earlier=None):
     """earlier: the CPU seconds that processes of the peer have used for other work, by their ids."""
     topic, arrivals = name + ".", servers.dir + "/arrivals"
@@ -31,10 +42,12 @@ def measure_throughput(peer, name, rows, table="orders", earlier=None):
         broker.stop()
     kafka("delete", topic)
     with open(arrivals) as file:
-        half = float(file.readlines()[rows // 2]), read["last_at"]
-    return {"exact": read["exact"], "bytes_a_record": read["bytes"], "rate": rows / 2 / (half[1] - half[0]),
-            "cpu_us": (2 * meter.cpu_between(*half) + walsender_s) / rows * 1e6,
-            "broker_us": 2 * broker.cpu_between(*half) / rows * 1e6, "private_mb": used["private_mb"] + walsender_mb}
+        times = sorted(map(float, file))
+    middle = find_middle(peer, times)
+    half, later = (times[middle], read["last_at"]), rows - middle
+    return {"exact": read["exact"], "bytes_a_record": read["bytes"], "rate": later / (half[1] - half[0]),
+            "cpu_us": (meter.cpu_between(*half) / later + walsender_s / rows) * 1e6,
+            "broker_us": broker.cpu_between(*half) / later * 1e6, "private_mb": used["private_mb"] + walsender_mb}
 
 
 def prepare(peer, name: str) -> None:
