@@ -43,6 +43,13 @@
 #define SATURATED_PRESSURE 70
 
 /*
+ * A Kafka transaction costs the broker as much as thousands of records, so fewer of them end a backlog earlier.  The
+ * longest interval is this part of the lag, up to a bound.
+ */
+#define LAG_PARTS 10
+#define LAG_INTERVAL_MOST_US 500000
+
+/*
  * A snapshot shares its checkpoints with the stream, so it is paced in round trips to the broker.  It can send nothing for
  * three or four of them in each checkpoint, so the interval is several times that.  A commit waits until the snapshot's
  * records before it are acknowledged, so there are only as many of them as the broker takes in a few round trips.  With a
@@ -162,6 +169,13 @@ tk_checkpoint_interval(const TkCheckpointPolicy *policy, int64_t *owed_us, int64
 	*owed_us = clamp(*owed_us + multiple * cpu_us - elapsed_us, -policy->interval_us,
 					 longest_interval(policy, pressure));
 	return *owed_us > 0 ? *owed_us : 0;
+}
+
+void
+tk_follow_lag(TkCheckpointPolicy *policy, int64_t lag_us, int64_t most_us)
+{
+	if (policy->adapts)
+		policy->interval_us = clamp(clamp(lag_us / LAG_PARTS, 0, most_us), TK_DEFAULT_INTERVAL_US, LAG_INTERVAL_MOST_US);
 }
 
 int64_t

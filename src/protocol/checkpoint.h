@@ -11,6 +11,9 @@
 
 #include "server/checkpoint_data.h"
 
+/* The longest interval of a policy that adapts, while the pipeline keeps up */
+#define TK_DEFAULT_INTERVAL_US 100000
+
 typedef struct TkCheckpointPolicy
 {
 	int64_t		interval_us;	/* limits how often checkpoints are taken; not a delay after a change */
@@ -46,6 +49,9 @@ extern void tk_checkpoint_next(TkCheckpoint *checkpoint);
  */
 extern int64_t tk_checkpoint_interval(const TkCheckpointPolicy *policy, int64_t *owed_us, int64_t elapsed_us,
 									  int64_t cpu_us, int64_t transactions, int pressure);
+
+/* Sets the longest interval of a policy that adapts by the pipeline's lag.  It doesn't grow beyond most_us. */
+extern void tk_follow_lag(TkCheckpointPolicy *policy, int64_t lag_us, int64_t most_us);
 
 /*
  * A checkpoint is triggered.  Returns the least interval that follows while a snapshot is under way, in which that makes

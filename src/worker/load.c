@@ -42,13 +42,6 @@
 #define HOLD_RECORDS 50000
 #define POLL_RECORDS 1024
 
-/* Without the option checkpoint_interval, the interval is this at most. */
-#define INTERVAL_MAX_MS 100
-
-/* In a backlog the longest interval is this part of the lag, up to a bound. */
-#define LAG_PARTS 10
-#define BACKLOG_INTERVAL_MAX_MS 500
-
 #define RECREATE_HINT "CALL kafka.drop_pipeline(), and create the pipeline again."
 
 static TkPipeline pipeline;
@@ -147,7 +140,8 @@ load_options(const TkPipelineOptions *options, const TkState *state)
 {
 	pipeline.options = options;
 	pipeline.policy.adapts = options->checkpoint_interval < 0;
-	pipeline.policy.interval_us = (pipeline.policy.adapts ? INTERVAL_MAX_MS : (int64) options->checkpoint_interval) * 1000;
+	pipeline.policy.interval_us = pipeline.policy.adapts ? TK_DEFAULT_INTERVAL_US :
+		(int64) options->checkpoint_interval * 1000;
 	pipeline.policy.max_records = options->checkpoint_max_records;
 	pipeline.policy.max_bytes = options->checkpoint_max_bytes;
 	pipeline.checkpoint_timeout = options->checkpoint_timeout;
@@ -380,12 +374,8 @@ tk_pipeline_load(void)
 	return wanted;
 }
 
-/* A Kafka transaction costs the broker as much as thousands of records, so fewer of them end a backlog earlier. */
 void
 tk_adapt_interval_to_lag(int64 lag_us)
 {
-	int64		ms = Min(lag_us / LAG_PARTS / 1000, Min(BACKLOG_INTERVAL_MAX_MS, pipeline.transaction_timeout / 8));
-
-	if (pipeline.policy.adapts)
-		pipeline.policy.interval_us = Max(ms, INTERVAL_MAX_MS) * 1000;
+	tk_follow_lag(&pipeline.policy, lag_us, pipeline.transaction_timeout * INT64CONST(1000) / 8);
 }

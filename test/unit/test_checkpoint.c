@@ -346,6 +346,27 @@ nobody_waits_long_while_cores_are_idle(void)
 	CHECK_INT(tk_checkpoint_interval(&usual, &owed, 100 * MS, 20 * MS, 100, 30), 100 * MS);
 }
 
+static int64_t
+interval_with_lag(TkCheckpointPolicy policy, int64_t lag_us, int64_t most_us)
+{
+	tk_follow_lag(&policy, 60 * SECOND, most_us);	/* an earlier backlog leaves no trace */
+	tk_follow_lag(&policy, lag_us, most_us);
+	return policy.interval_us;
+}
+
+static void
+a_pipeline_that_lags_gathers_longer(void)
+{
+	CHECK_INT(interval_with_lag(adapting, SECOND, 60 * SECOND), 100 * MS);
+	CHECK_INT(interval_with_lag(adapting, 3 * SECOND, 60 * SECOND), 300 * MS);
+	CHECK_INT(interval_with_lag(adapting, 60 * SECOND, 60 * SECOND), 500 * MS);
+
+	/* a short transaction_timeout, a source whose clock is ahead, and an explicit interval */
+	CHECK_INT(interval_with_lag(adapting, 60 * SECOND, 250 * MS), 250 * MS);
+	CHECK_INT(interval_with_lag(adapting, -3 * SECOND, 60 * SECOND), 100 * MS);
+	CHECK_INT(interval_with_lag(usual, 3 * SECOND, 60 * SECOND), 100 * MS);
+}
+
 static void
 what_has_committed_during_the_interval_is_in_its_checkpoint(void)
 {
@@ -453,6 +474,7 @@ main(void)
 	only_an_open_checkpoint_comes_due();
 	an_interval_that_adapts_follows_the_load();
 	nobody_waits_long_while_cores_are_idle();
+	a_pipeline_that_lags_gathers_longer();
 	what_has_committed_during_the_interval_is_in_its_checkpoint();
 	a_backlog_has_large_checkpoints_although_cores_are_idle();
 	a_snapshot_is_paced_in_round_trips();
