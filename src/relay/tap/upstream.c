@@ -26,9 +26,8 @@
 /* 'w', two positions and a time */
 #define HEADER_LEN 25
 
-/* The places of that time, and of the commit's time in a Begin message */
+/* The place of that time */
 #define SENT_AT 17
-#define COMMITTED_AT (HEADER_LEN + 9)
 
 /* If the walsender sends a small transaction so long after its commit, the next messages get some time to gather. */
 #define LATE_MS 1000
@@ -125,11 +124,15 @@ replay_message(void)
 	return message;
 }
 
-static TimestampTz
-read_time(StringInfoData body, int place)
+/* Both times are by the source's clock. */
+static bool
+is_sent_late(StringInfoData begin_message)
 {
-	body.cursor = place;
-	return pq_getmsgint64(&body);
+	LogicalRepBeginData begin;
+
+	logicalrep_read_begin(&begin_message, &begin);
+	begin_message.cursor = SENT_AT;
+	return TimestampDifferenceExceeds(begin.committime, pq_getmsgint64(&begin_message), LATE_MS);
 }
 
 /*
@@ -144,8 +147,7 @@ gather_backlog(TkStreamMessage message)
 
 	room -= message.len;
 	if (tk_open_message(message, &body) == LOGICAL_REP_MSG_BEGIN)
-		room = TimestampDifferenceExceeds(read_time(body, COMMITTED_AT), read_time(body, SENT_AT), LATE_MS) ?
-			SMALL_BYTES : 0;
+		room = is_sent_late(body) ? SMALL_BYTES : 0;
 	else if (message.len == 0 && room > 0 && !in_remote_transaction)
 	{
 		room = 0;
