@@ -733,17 +733,18 @@ has_clashing_tag(const TkSentTable *table, const TkKeyTag *tag)
 	foreach(lc, tk_own_key(root, primary) == NIL ? tk_sent_leaves(table) : NIL)
 	{
 		Relation	leaf = RelationIdGetRelation(lfirst_oid(lc));
+		int			known = list_length(planned);
 		ListCell   *column;
 
 		if (!RelationIsValid(leaf))
 			continue;
 		foreach(column, tk_own_key(leaf, primary))
 		{
-			if (tk_has_column(planned, lfirst(column)))
-				continue;
-			planned = lappend(planned, lfirst(column));
-			clashes |= has_clashing_key(table, tag, lfirst_oid(lc));
+			if (!tk_has_column(planned, lfirst(column)))
+				planned = lappend(planned, lfirst(column));
 		}
+		if (list_length(planned) > known)
+			clashes |= has_clashing_key(table, tag, lfirst_oid(lc));
 		RelationClose(leaf);
 	}
 	RelationClose(root);
