@@ -181,6 +181,6 @@ is(join(' ', grep { slurp_file($_) =~ /mailbox\d|doc1doc1|t\\"\d/ } glob $relay-
 	"no table's file has a value of the source");
 is(query($relay, q(SELECT count(*) FROM pg_logical_slot_get_binary_changes('subscriber', NULL, NULL)
 	WHERE substr(data, 1, 5) = 'table')), '0', '... and other slots get no change of these tables')
-  if $relay->pg_version < 19;
+  if $relay->pg_version->major < 19;
 
 done_testing();
