@@ -314,14 +314,6 @@ handle_error(void)
 	return RETRY_MS;
 }
 
-/* PostgreSQL doesn't release the session locks of a process that exits between two transactions. */
-static void
-release_locks(int code, Datum arg)
-{
-	AbortOutOfAnyTransaction();
-	LockReleaseSession(DEFAULT_LOCKMETHOD);
-}
-
 /* Also after a relay was removed, because a session may have created the next one and counted on this process. */
 static void
 request_successor(int code, Datum arg)
@@ -358,15 +350,13 @@ tk_supervisor_main(Datum arg)
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
 	tk_pin_settings();
-	BackgroundWorkerInitializeConnectionByOid(DatumGetObjectId(arg), InvalidOid, 0);
-	tk_pin_role();
+	tk_connect_process(DatumGetObjectId(arg));
 	tk_pin_relay_process();
 
 	/* No wait for a lock may be long, because the apply worker and DDL at the source may wait for a meeting. */
 	tk_pin_setting("lock_timeout", "700ms");
 	tk_catch_up_with_reload();
 	before_shmem_exit(request_successor, 0);
-	before_shmem_exit(release_locks, 0);
 	has_entry = tk_take_relay_entry();
 	while (has_entry && !is_removed)
 	{
@@ -385,7 +375,8 @@ tk_supervisor_main(Datum arg)
 			pause_ms = handle_error();
 		}
 		PG_END_TRY();
-		release_locks(0, 0);
+		AbortOutOfAnyTransaction();
+		LockReleaseSession(DEFAULT_LOCKMETHOD);
 
 		/* A round that only gave way to a session has not lost the source, whose figures stay in kafka.relays. */
 		if (pause_ms != YIELD_MS)

@@ -111,8 +111,7 @@ tk_key_checker_main(Datum arg)
 	request = tk_attach_request(arg);
 	tk_pin_settings();
 	tk_pin_setting("lock_timeout", CHECKER_LOCK_TIMEOUT);
-	BackgroundWorkerInitializeConnectionByOid(request->database, InvalidOid, 0);
-	tk_pin_role();
+	tk_connect_process(request->database);
 	tk_pipeline_set_context(AllocSetContextCreate(TopMemoryContext, "transactional_kafka key checker",
 												  ALLOCSET_DEFAULT_SIZES));
 

@@ -115,8 +115,7 @@ static void
 connect_to_database(const TkVerifyRequest *request)
 {
 	pin_settings(request);
-	BackgroundWorkerInitializeConnectionByOid(request->database, InvalidOid, 0);
-	tk_pin_role();
+	tk_connect_process(request->database);
 	tk_pipeline_set_context(AllocSetContextCreate(TopMemoryContext, "transactional_kafka verifier",
 												  ALLOCSET_DEFAULT_SIZES));
 }

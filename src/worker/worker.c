@@ -424,8 +424,7 @@ tk_pipeline_main(Datum arg)
 	tk_commit_quietly();
 	before_shmem_exit(pipeline_exit, 0);
 	tk_pin_settings();
-	BackgroundWorkerInitializeConnectionByOid(tk_pipeline->entry->database, InvalidOid, 0);
-	tk_pin_role();
+	tk_connect_process(tk_pipeline->entry->database);
 	tk_catch_up_with_reload();
 	tk_pipeline_set_context(AllocSetContextCreate(TopMemoryContext, "transactional_kafka pipeline",
 												  ALLOCSET_DEFAULT_SIZES));

@@ -867,8 +867,7 @@ tk_scout_main(Datum arg)
 
 	/* A lock in this database must not delay the scouts for the other databases. */
 	tk_pin_setting("lock_timeout", SCOUT_LOCK_TIMEOUT);
-	BackgroundWorkerInitializeConnectionByOid(DatumGetObjectId(arg), InvalidOid, 0);
-	tk_pin_role();
+	tk_connect_process(DatumGetObjectId(arg));
 	if (!RecoveryInProgress())
 	{
 		tk_transaction_begin();

@@ -15,6 +15,7 @@
 #include "storage/dsm.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
+#include "storage/lock.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
@@ -55,7 +56,7 @@ static const struct
 	{"default_transaction_deferrable", "off"},
 	{"synchronous_commit", "local"},
 
-	/* The role; see also tk_pin_role(). */
+	/* The role; see also tk_connect_process(). */
 	{"role", "none"},
 
 	/* These change the meaning of statements. */
@@ -115,9 +116,18 @@ tk_pin_settings(void)
 			tk_pin_setting(settings[i].name, settings[i].value);
 }
 
-void
-tk_pin_role(void)
+/* PostgreSQL doesn't release the session locks of a process that exits between two transactions. */
+static void
+release_session_locks(int code, Datum arg)
 {
+	LockReleaseSession(DEFAULT_LOCKMETHOD);
+}
+
+void
+tk_connect_process(Oid database)
+{
+	BackgroundWorkerInitializeConnectionByOid(database, InvalidOid, 0);
+	on_shmem_exit(release_session_locks, 0);
 	if (GetSessionUserId() != BOOTSTRAP_SUPERUSERID)
 		SetSessionAuthorization(BOOTSTRAP_SUPERUSERID, true);
 }

@@ -44,10 +44,10 @@ extern bool tk_is_interrupt_pending(void);
 extern void tk_pin_settings(void);
 
 /*
- * The same for session_authorization, whose right value is known only after
- * the process has connected to its database.
+ * Connects to the database, and pins session_authorization, whose right value is known only then.  The process's
+ * session locks will end with it.
  */
-extern void tk_pin_role(void);
+extern void tk_connect_process(Oid database);
 
 /*
  * The same for client_encoding, which needs a catalog.  To be called after the

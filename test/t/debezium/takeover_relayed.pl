@@ -110,6 +110,8 @@ like(between_transactions(sub { query($relay, $check_keys) }),
 	qr/^ok\|\d+ of its newest keys were compared/, 'beside the connector check() finds the same keys');
 is(query($relay, q(SELECT item, found FROM kafka.check('kafka', 'relieved') WHERE state = 'missing')), '',
 	'... and misses nothing');
+is(query($relay, q(SELECT count(*) FROM pg_locks WHERE classid = 'pg_subscription'::regclass AND objid = 0)), '0',
+	'... and leaves no lock for which later reads of the source would wait');
 like(give_offset($early), qr/slot "debezium" is active at the source/, 'the connector must be stopped');
 
 # A transaction has 14 records, so the connector stops inside one.
