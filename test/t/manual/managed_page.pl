@@ -191,7 +191,7 @@ is(at_source(q(SELECT count(*), to_regnamespace('kafka_relay_paged') FROM pg_rep
 query($source, q(CREATE ROLE manager SUPERUSER LOGIN PASSWORD 'secret'));
 append_to_file($passfile, "localhost:$port:shop:manager:secret\n");
 my $administrator = $url =~ s/relay\@/manager\@/r;
-$trial = $trial =~ s/'paged'/'tried'/gr =~ s{postgresql://admin\@db\.example/shop\?}{$administrator&}r;
+$trial = $trial =~ s/'trial'/'tried'/gr =~ s{postgresql://admin\@db\.example/shop\?}{$administrator&}r;
 query($relay, 'CREATE DATABASE trial');
 is(query($relay, $trial, database => 'trial'), 't', "the first screen's statements, as the administrator");
 is_deeply(fold_topic('tried.public.orders'), ['{"id":2,"note":null,"total":20}'], '... bring the rows to Kafka');
