@@ -89,6 +89,17 @@ propose_options(const TkRelation *relation, const char *advice, const char *opti
 					tk_propose_table_options(tk_pipeline->definition, relation->relid, options));
 }
 
+static pg_noinline const char *
+propose_fit(const TkRelation *relation)
+{
+	if (relation->partition_by.incomplete)
+		return propose_options(relation, "Choose other columns for partition_by", "{\"partition_by\": [\"<column>\"]}");
+	if (tk_tag_clashes(relation->plan))
+		return "Choose another key_field: SELECT kafka.alter_pipeline('{\"topic_rules\": <rules>}'). "
+			"Then CALL kafka.resume().";
+	return propose_options(relation, "Choose another key or other names", "<options>");
+}
+
 /* Another key would have to be in the replica identity, which the source of a relay's copy has chosen. */
 static pg_noinline const char *
 propose_hashed_key(const TkRelation *relation)
@@ -152,9 +163,7 @@ find_trouble(const TkRowChange *row)
 	{
 		trouble.reason = psprintf("table \"%s.%s\" does not fit the options: %s", relation->schema, relation->table,
 								  relation->misfit);
-		trouble.hint = relation->partition_by.incomplete ?
-			propose_options(relation, "Choose other columns for partition_by", "{\"partition_by\": [\"<column>\"]}") :
-			propose_options(relation, "Choose another key or other names", "<options>");
+		trouble.hint = propose_fit(relation);
 	}
 	else if (relation->route == NULL)
 		relation->route = tk_table_route(&row->id, relation->relid, relation->schema, relation->table, &trouble);

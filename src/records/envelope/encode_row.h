@@ -344,6 +344,7 @@ extern void tk_add_tag_schema(TkRowPlan *plan, const TkKeyTag *tag);
 
 /* Sets plan->key_tag, and plan->misfit if a column of the key has the same name. */
 extern void tk_plan_key_tag(TkRowPlan *plan, const TkRelation *relation);
+extern bool tk_tag_clashes(const TkRowPlan *plan);
 
 /* Appends a comma and the tag as a member of a JSON object. */
 extern void tk_append_json_tag(TkBuffer *out, const TkKeyTag *tag);

@@ -59,6 +59,12 @@ tk_plan_key_tag(TkRowPlan *plan, const TkRelation *relation)
 		plan->misfit = tk_schema_join(&plan->pool, "its keys would have two fields named ", tag->field);
 }
 
+bool
+tk_tag_clashes(const TkRowPlan *plan)
+{
+	return (plan->key_plan != NULL ? plan->key_plan : plan)->tag_clashes;
+}
+
 void
 tk_append_json_tag(TkBuffer *out, const TkKeyTag *tag)
 {

@@ -359,6 +359,16 @@ check_table(void *arg)
 	return true;
 }
 
+/* A migration may have changed the table's key, or added a partition with another one. */
+static bool
+check_sent_table(void *arg)
+{
+	const Candidate *table = (const Candidate *) arg;
+
+	tk_check_key_field(table->planning->pipeline->existing, table->relid, table->entry);
+	return true;
+}
+
 static void
 report_unsent(const TkPlannedPipeline *pipeline, const TkWarning *warning)
 {
@@ -415,14 +425,13 @@ judge_candidate(Candidate *table)
 {
 	TkPlannedPipeline *pipeline = table->planning->pipeline;
 	bool		passed_over = is_sent_as_ancestor(table);
-	const ErrorData *refusal = NULL;
+	const ErrorData *refusal;
 
 	if (report_if_held_back(table))
 		return;
 	if (!passed_over || table->reason == REASON_NAMED)
 		tk_plan_identities(pipeline->report, find_definition(table), table->entry, table->reason == REASON_NAMED);
-	if (table->reason != REASON_SENT)
-		refusal = tk_try_subtransaction(check_table, table);
+	refusal = tk_try_subtransaction(table->reason == REASON_SENT ? check_sent_table : check_table, table);
 	if (refusal != NULL && table->reason == REASON_MATCHED)
 	{
 		TkWarning	warning = tk_make_refusal_warning(&pipeline->d, table->relid, TK_BY_PATTERN, refusal);

@@ -706,7 +706,6 @@ static bool
 has_clashing_key(const TkSentTable *table, const TkKeyTag *tag, Oid leaf)
 {
 	TkRelation *shape = tk_describe_shape(table);
-	const TkRowPlan *plan;
 
 	if (shape == NULL)
 		return false;
@@ -714,8 +713,7 @@ has_clashing_key(const TkSentTable *table, const TkKeyTag *tag, Oid leaf)
 	if (tk_has_field_names(table->options->format))
 		tk_set_field_names(table->d->pipeline_id, shape);
 	shape->key_tag = *tag;
-	plan = tk_plan_sent_shape(table, shape);
-	return (plan->key_plan != NULL ? plan->key_plan : plan)->tag_clashes;
+	return tk_tag_clashes(tk_plan_sent_shape(table, shape));
 }
 
 /* The partitions of a root without a key may have different keys of their own.  A new column needs a new plan. */
@@ -752,8 +750,8 @@ has_clashing_tag(const TkSentTable *table, const TkKeyTag *tag)
 }
 
 /* Shapes and plans are large, and a topic may have thousands of tables. */
-static void
-check_key_field(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
+void
+tk_check_key_field(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
 {
 	MemoryContext work;
 	MemoryContext caller;
@@ -786,7 +784,7 @@ tk_check_key_fields(const TkDefinition *d)
 	{
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
 
-		check_key_field(d, table->relid, table->entry);
+		tk_check_key_field(d, table->relid, table->entry);
 	}
 }
 
@@ -795,7 +793,7 @@ tk_check_records_key(const TkDefinition *d, Oid relid, const TkTableEntry *entry
 {
 	if (entry == NULL || (!entry->outbox && entry->settings.nkeys == 0))
 		check_default_key(d, d->publication != NULL ? tk_publication(d->publication_oid) : NULL, relid, entry);
-	check_key_field(d, relid, entry);
+	tk_check_key_field(d, relid, entry);
 }
 
 void

@@ -109,6 +109,7 @@ extern void tk_check_records_key(const TkDefinition *d, Oid relid, const TkTable
 
 /* Checks that a rule's key_field is no field of any table's key.  The two functions above include this. */
 extern void tk_check_key_fields(const TkDefinition *d);
+extern void tk_check_key_field(const TkDefinition *d, Oid relid, const TkTableEntry *entry);
 
 /* Checks that the table has the columns that the layout of its outbox needs, with types that fit. */
 extern void tk_check_outbox(const TkDefinition *d, Oid relid, const TkOutboxLayout *layout, int elevel);

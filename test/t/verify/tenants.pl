@@ -176,6 +176,16 @@ foreach my $case (
 }
 create_pipeline($node, $name, tables => ['c.orders'], options => { topic_rules => make_rule(key_field => 'shop_id') });
 fails_with($node, qq(SELECT kafka.alter_pipeline('$name', '{"format": "protobuf"}')), $clash, 'a new format too');
+
+my $check = "SELECT state, found FROM kafka.check('kafka', '$name') WHERE item LIKE '%c.orders'";
+like(query($node, $check), qr/^ok\|/, 'check() of the existing pipeline');
+query($node, 'ALTER TABLE c.orders RENAME "shopId" TO shop_id');
+like(query($node, $check), qr/^missing\|$clash/, '... finds a clash that a migration has made');
+query($node, 'INSERT INTO c.orders VALUES (1, 2)');
+wait_for_state($node, $name, 'failed');
+my $rules = JSON::PP::encode_json(make_rule(key_field => 'shop', key_value => 'c'));
+query($node, s/<rules>/$rules/r) foreach pipeline_field($node, $name, 'hint') =~ /((?:SELECT|CALL) .*?\))\./g;
+is((consume_until($name, 1))[0]{key}, '{"tenant-id":1,"shop_id":2,"shop":"c"}', "... and the stop's hint sends the row");
 end_case();
 
 #
