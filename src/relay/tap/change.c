@@ -224,6 +224,8 @@ tk_pass_change(const TkStreamedChange *change, HeapTuple own)
 
 	if (change->kind != LOGICAL_REP_MSG_INSERT)
 		CheckCmdReplicaIdentity(change->copy, new != NULL ? CMD_UPDATE : CMD_DELETE);
+	if (change->kind != LOGICAL_REP_MSG_INSERT && logs_more_than_source(change))
+		tk_warn_of_old_rows(change->table);
 	tk_append_passed_row(message, old, new == NULL ? note : NULL);
 	tk_append_passed_row(message, new, note);
 	tk_write_passed_rows(message);

@@ -136,7 +136,7 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 	if (is_skipped || table->is_ignored || (table->inserts_only && kind != LOGICAL_REP_MSG_INSERT))
 		return TK_APPLY_NOT;
 	if (table->is_supplied)
-		tk_note_supplied_change(table, kind);
+		tk_note_supplied_change(table);
 	if (!table->keeps_rows || tk_is_backlog)
 		return pass_unstored(table, kind, body);
 	if (table->is_doubted || table->is_supplied || is_careful)

@@ -21,7 +21,6 @@
 #include "relay/tap/streamed.h"
 #include "relay/tap/upstream.h"
 #include "server/catalog/rows.h"
-#include "server/table/relatives.h"
 
 /* Another partition's message may have made an inherited column uncertain. */
 #define LIST_UNCERTAIN \
@@ -204,24 +203,20 @@ tk_note_wrong_copy(TkStreamedTable *table, const char *why, TkCopyDifference dif
  * A copy gets REPLICA IDENTITY FULL before it has its rows if that is the way past a migration.  A row filter then
  * lacks old values.  A doubt would let the ranges begin anew without end.
  */
-static void
-warn_of_old_rows(TkStreamedTable *table)
+void
+tk_warn_of_old_rows(TkStreamedTable *table)
 {
-	FormData_pg_class form;
-
+	if (table->has_checked_old_rows || !table->is_supplied || (table->keeps_rows && !table->is_doubted))
+		return;
 	table->has_checked_old_rows = true;
-	tk_join_transaction();
-	if (tk_read_class(table->copy, &form) && form.relreplident == REPLICA_IDENTITY_FULL &&
-		tk_relay_query("SELECT FROM kafka.relay_table t WHERE \"table\" = $1::oid AND kafka.relay_needs_old_rows(t)",
+	if (tk_relay_query("SELECT FROM kafka.relay_table t WHERE \"table\" = $1::oid AND kafka.relay_needs_old_rows(t)",
 					   TK_ARGS(psprintf("%u", table->copy))).nrows > 0)
 		tk_report_mended_copy(table->copy, TK_COPY_KEYS, false, false, "the relay has not stored its old rows");
 }
 
 void
-tk_note_supplied_change(TkStreamedTable *table, char kind)
+tk_note_supplied_change(TkStreamedTable *table)
 {
-	if (kind != LOGICAL_REP_MSG_INSERT && !table->has_checked_old_rows && (table->is_doubted || !table->keeps_rows))
-		warn_of_old_rows(table);
 	if (!table->is_empty)
 		return;
 	tk_join_transaction();

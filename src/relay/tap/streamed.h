@@ -66,7 +66,10 @@ extern void tk_note_difference(TkStreamedTable *table, TkCopyDifference differen
 extern void tk_note_placeholder(TkStreamedTable *table);
 
 /* These two keep track of whether a supplied table has rows. */
-extern void tk_note_supplied_change(TkStreamedTable *table, char kind);
+extern void tk_note_supplied_change(TkStreamedTable *table);
 extern void tk_note_truncation(TkStreamedTable *table);
+
+/* An UPDATE or DELETE has locked a copy that logs more than its table. */
+extern void tk_warn_of_old_rows(TkStreamedTable *table);
 
 #endif							/* TK_RELAY_TAP_STREAMED_H */
