@@ -107,7 +107,10 @@ query($relay, $create);
 at_source('INSERT INTO orders VALUES (2, 20)');
 is(query($relay, $wait), 't', 'the two calls, and the wait');
 is_deeply(fold_topic('paged.public.orders'), [ '{"id":1,"total":10}', '{"id":2,"total":20}' ], '... after which Kafka has the rows');
-like(run_example('Watch a relay'), qr/^paged\|running\|\|\|[\d.e-]+\|\d+\z/, 'the views show a relay that is well');
+
+# If the pipeline was slow to start, the relay says so until its next confirmation.
+like((wait_until { run_example('Watch a relay') =~ s/.*the source keeps its WAL until.*//sr } 'a confirmation'),
+	qr/^paged\|running\|\|\|[\d.e-]+\|\d+\z/, 'the views show a relay that is well');
 like(query($relay, read_examples('runbook', 'A relay is behind')), qr/^running\|/, "... and so does the runbook's query");
 
 run_example("Survive the loss of the relay's disk");
