@@ -868,6 +868,13 @@ BEGIN
 		request := request || kafka.relay_request_bounds(plan, r.read_until);
 		RETURN;
 	END IF;
+
+	-- The tap notes a key for each change, so a busy row's notes could come faster than the steps take them.
+	DELETE FROM kafka.relay_key WHERE ctid = ANY (ARRAY(
+		SELECT unnest((array_agg(n.ctid))[2:]) FROM (
+			SELECT k.ctid, k.keys FROM kafka.relay_key k
+			WHERE "table" = copy AND kind = queued AND count <= 2 LIMIT 2000) n
+		GROUP BY n.keys));
 	FOR note IN
 		SELECT k.*, k.ctid, concat(k.ctid, k.xmin) AS name FROM kafka.relay_key k
 		WHERE "table" = copy AND kind = queued

@@ -131,8 +131,16 @@ query($relay, q(SELECT pg_terminate_backend(pid) FROM pg_stat_activity
 query($relay, q(SELECT kafka.relay_doubt('{numbers}', 'a test says so')));
 wait_until { logged($relay, qr/fail-point "relay-ranges-read" waits/) } 'the first read';
 query($source, 'DELETE FROM numbers WHERE k % 7 = 0; UPDATE numbers SET version = -1;
+	DO $$ BEGIN FOR i IN 1 .. 500 LOOP UPDATE numbers SET k = -k WHERE n IN (100, -100); END LOOP; END $$;
 	INSERT INTO numbers VALUES (0, 0, -2)');
 wait_until { query($relay, 'SELECT count(*) FROM numbers WHERE version = -2') eq '1' } 'the stream';
+is(query($relay, <<'SQL'), 'compare moved keys|4', 'a row that moves to and fro is not read for each move');
+BEGIN;
+SELECT step, cardinality(keys)
+FROM kafka.relay_range, kafka.relay_choose_step("table", jsonb_build_object('key', source_key), 1 << 30)
+WHERE "table" = 'numbers'::regclass;
+ROLLBACK;
+SQL
 set_failpoint($relay, '');
 catch_up($relay);
 is(count_copies(), @tables + 1, 'changes after a read are no difference');
