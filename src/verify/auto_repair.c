@@ -183,6 +183,12 @@ is_disturbance(const TkVerifyRequest *request)
 void
 tk_note_repair_error(const TkVerifyRequest *request, bool has_given_way)
 {
+	/* Such attempts are limited, and the warning after the last one can't tell what has ended the others. */
+	if (tk_is_silent(request))
+		ereport(LOG,
+				(errcode(request->sqlerrcode),
+				 errmsg("the comparison of a table with a new file was interrupted: %s",
+						has_given_way ? "another process has waited for it" : request->message)));
 	if (has_given_way || is_disturbance(request))
 	{
 		postpone_repair();

@@ -175,10 +175,11 @@ conclude(Oid relid, bool has_stale_keys, const char *what)
 	tk_note_table_change();
 }
 
+/* The rewrite may have changed keys, so a snapshot must not settle this warning.  A later comparison does. */
 void
 tk_fail_silent_comparison(Oid relid, const char *why)
 {
-	conclude(relid, false, psprintf("may lack rows or values, because it could not be compared: %s", why));
+	conclude(relid, true, psprintf("may lack rows, values and deletes, because it could not be compared: %s", why));
 }
 
 bool
@@ -208,7 +209,7 @@ tk_end_silent_comparison(const TkComparison *c)
 	if (c->outdated || is_in_doubt(c->relid))
 		return;
 	if (c->no_verdict != NULL)
-		tk_fail_silent_comparison(c->relid, c->no_verdict);
+		conclude(c->relid, false, psprintf("may lack rows or values, because it can't be compared: %s", c->no_verdict));
 	else if (keys[TK_FOUND_STALE] > 0 && (c->operations & TK_OP_DELETE) != 0 &&
 			 (lacks_rows || c->seen_kept_keys == NIL))
 		conclude(c->relid, true, "lacks deletes, and maybe rows or values");

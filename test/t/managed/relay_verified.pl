@@ -177,6 +177,12 @@ verify($relay, 'vy', 'parts');    # Its survey finds the new files.
 catch_up($relay);
 is(join('|', map { warning_kinds($relay, $_) } qw(docs moving)), '|skipped',
 	'after a new file only a topic that differs has a warning, also without auto_repair');
+query($relay, q(INSERT INTO kafka.relay_comparison (pipeline_id, "table", attempts)
+	SELECT pipeline_id, 'docs', 10 FROM kafka.pipeline WHERE name = 'vy'));
+catch_up($relay);
+is(warning_kinds($relay, 'docs'), 'skipped', '... and after ten interrupted comparisons a topic may have stale keys');
+verify($relay, 'vy', 'docs');
+is(warning_kinds($relay, 'docs'), '', '... until a comparison finds none');
 
 query($relay, q(SELECT kafka.set_table('vy', 'moving', '{"key": ["id"], "operations": ["insert", "delete"]}')));
 is(repair($relay, 'vy', 'moving', delete_stale => 1), 'unsettled: 200 matching, 1 unsettled, 2 repaired',
