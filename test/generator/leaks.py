@@ -12,10 +12,10 @@ IN_HEX = re.compile(WORD.hex().encode() + rb"(?:[0-9a-f]{2})+", re.IGNORECASE)
 # One of the word's first three bytes begins a group of base64.
 IN_BASE64 = {skipped: re.compile(base64.b64encode(WORD[skipped:skipped + 3]) + rb"[A-Za-z0-9+/]{8,24}")
              for skipped in range(3)}
-# A relay has all values in its copies, and their keys and defaults in three tables that only superusers can read.
+# A relay has all values in its copies, and their keys and defaults in these tables, which only superusers can read.
 LIST_RELATIONS = """SELECT relname FROM pg_class
 WHERE relnamespace = 'kafka'::regnamespace AND relkind IN ('r', 'v')
-    AND relname NOT IN ('relay_key', 'relay_range', 'relay_table')"""
+    AND relname NOT IN ('relay_key', 'relay_range', 'relay_supply', 'relay_table', 'relay_wanted')"""
 
 
 def write_mark(schema, number):
