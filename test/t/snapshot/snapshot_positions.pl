@@ -127,7 +127,12 @@ subtest 'snapshots under load' => sub {
 	create_pipeline($node, 'loaded', tables => ['hot_k'], options => { metadata_headers => 'true' });
 	$tables->start_load(clients => 4, rate => 300);
 	consume_until('loaded.public.hot_k', sub { grep { $_->{headers}{'pg.op'} eq 'u' } @_ });
-	resync('loaded') foreach 1 .. 3;
+	foreach (1 .. 3)
+	{
+		# On a slow machine the writers have deleted all the rows that they update.
+		query($node, 'UPDATE hot_k SET v = v + 1 WHERE id = (SELECT max(id) FROM hot_k)');
+		resync('loaded');
+	}
 	$tables->stop_load;
 	all_sent($node, 'loaded');
 

@@ -159,6 +159,9 @@ if ($keeps_slots)
 	all_sent($old, $_) foreach qw(sold chosen);
 	query($old, 'ALTER SYSTEM SET transactional_kafka.mode = off');
 	$old->restart;
+
+	# The first scout commits a transaction before it publishes the pipelines.
+	wait_until { query($old, q(SELECT count(*) FROM kafka.server_pipelines)) == @pipelines } 'the first scout';
 	query($old, "ALTER SYSTEM RESET transactional_kafka.mode; $read_other");
 	$old->stop;
 }
