@@ -185,7 +185,7 @@ query($node, 'INSERT INTO c.orders VALUES (1, 2)');
 wait_for_state($node, $name, 'failed');
 my $rules = JSON::PP::encode_json(make_rule(key_field => 'shop', key_value => 'c'));
 query($node, s/<rules>/$rules/r) foreach pipeline_field($node, $name, 'hint') =~ /((?:SELECT|CALL) .*?\))\./g;
-is((consume_until($name, 1))[0]{key}, '{"tenant-id":1,"shop_id":2,"shop":"c"}', "... and the stop's hint sends the row");
+is((consume_until($name, 1))[0]{key}, '{"tenant-id":1,"shop_id":2,"shop":"c"}', '... and the hint sends the row');
 end_case();
 
 #
