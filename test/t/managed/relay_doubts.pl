@@ -216,8 +216,9 @@ is(join('', map { $_->{op} . ($_->{after}{n} // '') } @bulk), 'c0' x 3000 . 'u1'
 is(length $bulk[-2]{after}{doc}, 100000, '... also one of 100 kB');
 is(scalar(grep { $bulk[$_]{source}{lsn} <= $bulk[ $_ - 1 ]{source}{lsn} } 1 .. $#bulk), 0, '... with a later position');
 is(query($relay, q(SELECT string_agg(kind || count, ' ' ORDER BY kind) FROM (
-	SELECT substr(data, 20, 1) AS kind, count(*) FROM pg_logical_slot_peek_changes('subscriber', NULL, NULL)
-	WHERE data ^@ 'table public.bulk:' GROUP BY 1) c)), 'D1 I3000 U6001', "... and reaches the relay's other slots once");
+	SELECT substr(line, 20, 1) AS kind, count(*)
+	FROM pg_logical_slot_peek_binary_changes('subscriber', NULL, NULL), encode(data, 'escape') line
+	WHERE line ^@ 'table public.bulk:' GROUP BY 1) c)), 'D1 I3000 U6001', "... and reaches the relay's other slots once");
 
 # The same bytes under an origin that SQL can set
 query($relay, <<'SQL');
