@@ -631,7 +631,7 @@ tk_find_refused(uint64_t *start_lsn, int64_t *first, int64_t *last)
  * prepared may be committed already: recovery finds that out.
  */
 void
-tk_abandon_transactions(void)
+tk_abandon_transactions(int abort_ms)
 {
 	for (int i = 0; i < tk_pool->size; i++)
 	{
@@ -640,7 +640,7 @@ tk_abandon_transactions(void)
 		for (int j = 0; j < queue.n; j++)
 			if (i == queue.checkpoints[j].producer)
 				abort_open = queue.checkpoints[j].checkpoint.state < TK_CHECKPOINT_PREPARED;
-		tk_pool_destroy(i, abort_open);
+		tk_pool_destroy(i, abort_open ? abort_ms : 0);
 	}
 	tk_visible_end();
 }

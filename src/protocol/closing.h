@@ -123,6 +123,6 @@ extern const TkCheckpoint *tk_find_outlived(int64_t since);
 extern bool tk_find_refused(uint64_t *start_lsn, int64_t *first, int64_t *last);
 
 /* At the end of the process: destroys the producers and aborts what is open in Kafka and not prepared. */
-extern void tk_abandon_transactions(void);
+extern void tk_abandon_transactions(int abort_ms);
 
 #endif							/* TK_CLOSING_H */

@@ -70,17 +70,17 @@ tk_pool_open_progress_topic(void)
 }
 
 void
-tk_pool_destroy(int i, bool abort_open)
+tk_pool_destroy(int i, int abort_ms)
 {
 	if (pool.producers[i] != NULL)
-		(void) tk_producer_destroy(pool.producers[i], abort_open, TK_EXIT_PATIENCE_MS);
+		(void) tk_producer_destroy(pool.producers[i], abort_ms > 0, abort_ms > 0 ? abort_ms : TK_EXIT_PATIENCE_MS);
 	pool.producers[i] = NULL;
 }
 
 void
 tk_pool_replace(int i)
 {
-	tk_pool_destroy(i, false);
+	tk_pool_destroy(i, 0);
 	create_producer(i);
 	open_progress_topic(i);
 }

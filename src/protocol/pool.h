@@ -49,8 +49,8 @@ extern void tk_pool_create(void);
  */
 extern void tk_pool_open_progress_topic(void);
 
-/* At the end of the process; abort_open: after aborting its open transaction. */
-extern void tk_pool_destroy(int i, bool abort_open);
+/* At the end of the process; abort_ms: the time for aborting its open transaction, or 0 for no abort. */
+extern void tk_pool_destroy(int i, int abort_ms);
 
 /* Makes a new producer in the place of one; tk_renew_producer() takes its id, too. */
 extern void tk_pool_replace(int i);

@@ -34,6 +34,7 @@
 #include "protocol/closing.h"
 #include "protocol/committable.h"
 #include "protocol/outside.h"
+#include "protocol/pool.h"
 #include "protocol/probe.h"
 #include "protocol/run.h"
 #include "protocol/start.h"
@@ -62,7 +63,13 @@ static bool orderly_exit = false;
 static bool state_told = false; /* the registry says why this process ends */
 static bool reported = false;	/* and so does the log: the postmaster need not mention the end */
 
-/* before_shmem_exit: tidies Kafka and the registry up, in about two seconds even if something hangs. */
+/*
+ * After pause() or drop_pipeline() no next worker aborts an open transaction, and consumers would wait for its timeout.
+ * So a slow broker gets this time for the abort.
+ */
+#define LAST_ABORT_MS 5000
+
+/* before_shmem_exit: tidies Kafka and the registry up, within seconds even if something hangs. */
 static void
 pipeline_exit(int code, Datum arg)
 {
@@ -74,7 +81,7 @@ pipeline_exit(int code, Datum arg)
 	tk_set_waiting(entry, false);
 	tk_stats_detach();
 	tk_end_recovery();
-	tk_abandon_transactions();
+	tk_abandon_transactions(entry->wanted ? TK_EXIT_PATIENCE_MS : LAST_ABORT_MS);
 	tk_probes_end();
 
 	/* The slot must be free before the launcher hears that this process has ended. */

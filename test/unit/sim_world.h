@@ -41,6 +41,7 @@
 #include "protocol/idle.h"
 #include "protocol/mend.h"
 #include "protocol/outside.h"
+#include "protocol/pool.h"
 #include "protocol/probe.h"
 #include "protocol/run.h"
 #include "protocol/start.h"

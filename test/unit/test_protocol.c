@@ -434,7 +434,7 @@ process_has_ended(Death how)
 	if (how != DEATH_KILL && how != DEATH_SERVER)
 	{
 		tk_end_recovery();
-		tk_abandon_transactions();
+		tk_abandon_transactions(TK_EXIT_PATIENCE_MS);
 		tk_probes_end();
 	}
 	for (int i = 0; i < CLIENTS; i++)

@@ -262,5 +262,22 @@ subtest 'one partition\'s delivery fails at flush' => sub {
 	isnt(worker_pid($node, 'lost'), $pid, '... repeated by another worker');
 };
 
+subtest 'a pause gives a slow broker the time to abort' => sub {
+	$scenario->stand_at('after-flush');
+	my $pause = background_sql($node, q(CALL kafka.pause('lost')));
+
+	wait_until { !defined eval { query($node, q(SELECT kafka.wait_for(timeout => '100ms'))) } } 'the pause to begin';
+	$proxy->rule('hold-request', $end_txn);
+	my $pid = worker_pid($node, 'lost');
+	my $begun = query($node, "SELECT now() FROM pg_terminate_backend($pid)");
+	$pause->{run}->finish or die $pause->{errors};
+	is(query($node, "SELECT now() - '$begun' > '4s'"), 't', 'the worker waits for the answer');
+	is($proxy->hits, 1, '... to its abort');
+	$proxy->rule('pass');
+	$scenario->go_on;
+	query($node, q(CALL kafka.resume('lost')));
+	$scenario->heals('a pause amid a checkpoint');
+};
+
 $scenario->ends_well;
 done_testing();
