@@ -4,33 +4,8 @@
 \echo Use "ALTER EXTENSION transactional_kafka UPDATE TO '1.6'" to load this file. \quit
 
 -- Refuses a schema in which another role has created objects. A script that creates objects calls it again after them.
+-- It also locks what the script alters, by the list in src/server/catalog/update_locks.c.
 SELECT kafka.secure_schema();
-
--- Workers and sessions read the tables that this script alters in any order.  So that the script can't deadlock with
--- them, it waits for one of these tables only while it holds none of the others.
-DO $$
-DECLARE
-	tables CONSTANT text[] := '{relay, relay_range, relay_table}';
-	busy text := tables[1];
-	has_first boolean;
-BEGIN
-	LOOP
-		has_first := false;
-		BEGIN
-			EXECUTE pg_catalog.format('LOCK TABLE kafka.%I', busy);
-			has_first := true;
-			FOREACH busy IN ARRAY tables LOOP
-				EXECUTE pg_catalog.format('LOCK TABLE kafka.%I NOWAIT', busy);
-			END LOOP;
-			RETURN;
-		EXCEPTION WHEN lock_not_available THEN
-			IF NOT has_first THEN
-				RAISE;			-- the caller's lock_timeout
-			END IF;
-		END;
-	END LOOP;
-END
-$$;
 
 -- The kinds of a relay's doubts, the mildest first.  The column counts only while "doubt" is set.
 CREATE TYPE kafka.relay_doubt_kind AS ENUM ('verification', 'refill', 'new_file', 'only_inserts', 'general');

@@ -35,6 +35,7 @@
 #include "server/catalog/members.h"
 #include "server/catalog/schema.h"
 #include "server/catalog/statement.h"
+#include "server/catalog/update_locks.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/runtime/registry.h"
@@ -271,6 +272,7 @@ tk_secure_schema(PG_FUNCTION_ARGS)
 
 	check_schema_rights(schema);
 	check_schema_content(schema);
+	tk_lock_for_update(schema);
 	if (!first)
 		take_back_default_privileges(before);
 

@@ -188,17 +188,19 @@ foreach my $database (@databases)
 }
 
 #
-# The update beside a transaction that reads two of the altered tables, as a relay's workers do
+# The update beside a transaction that reads two of the altered tables and views, as workers and exporters do
 #
-my $busy = new_node('busy');
+my $busy = do { local $ENV{TK_STAGE} = $stage; new_node('busy') };
 my $reader = open_session($busy);
 my $update = 'ALTER EXTENSION transactional_kafka UPDATE';
 
-query($busy, q(CREATE EXTENSION transactional_kafka VERSION '1.4'));
-foreach my $order ([qw(relay_table relay)], [qw(relay relay_table)], [qw(takeover relay)])
+query($busy, q(CREATE EXTENSION transactional_kafka VERSION '1.1'));
+foreach my $order ([qw(1.1 snapshot copy_request)], [qw(1.1 copy_request snapshot)], [qw(1.1 snapshot pipelines)],
+	[qw(1.4 relay_table relay)], [qw(1.4 relay relay_table)], [qw(1.4 takeover relay)])
 {
-	my ($first, $second) = @$order;
+	my ($version, $first, $second) = @$order;
 
+	query($busy, "SET client_min_messages = warning; $update TO '$version'");
 	$reader->('BEGIN');
 	$reader->("SELECT FROM kafka.$first");
 	like(($busy->psql('postgres', "SET lock_timeout = 10; $update"))[2], qr/due to lock timeout/,
@@ -213,6 +215,24 @@ foreach my $order ([qw(relay_table relay)], [qw(relay relay_table)], [qw(takeove
 	$reader->('COMMIT');
 	$updater->{run}->finish;
 	is($updater->{errors}, '', "the update lets a reader of $first go on to $second");
+}
+
+# The scripts take no further lock for which a reader or writer of an existing table or view would wait.
+my $strong_locks = q{SELECT string_agg(DISTINCT relname, ' ' ORDER BY relname)
+	FROM pg_locks JOIN existing USING (relation)
+	WHERE pid = pg_backend_pid() AND mode ~ '^(Share|ShareRowExclusive|Exclusive|AccessExclusive)Lock$'};
+
+query($busy, q(DROP EXTENSION transactional_kafka; CREATE EXTENSION transactional_kafka VERSION '1.0';
+	CREATE FUNCTION begin_update() RETURNS void AS 'transactional_kafka', 'tk_secure_schema' LANGUAGE C));
+foreach my $next (map { /--([\d.]+)\.sql$/ } glob "$extension/transactional_kafka--*--*.sql")
+{
+	my ($at_first, $at_last) = grep { $_ ne '' } split /\n/, query($busy, qq{BEGIN;
+		CREATE TEMP TABLE existing AS SELECT oid AS relation, relname FROM pg_class
+		WHERE relnamespace = 'kafka'::regnamespace AND relkind <> 'i';
+		SELECT begin_update(); $strong_locks; $update; $strong_locks; ROLLBACK});
+
+	is($at_first, $at_last, "an update that begins with the script for $next takes all its locks first");
+	query($busy, "$update TO '$next'");
 }
 
 done_testing();
