@@ -187,7 +187,7 @@ tk_note_repair_error(const TkVerifyRequest *request, bool has_given_way)
 	if (tk_is_silent(request))
 		ereport(LOG,
 				(errcode(request->sqlerrcode),
-				 errmsg("the comparison of a table with a new file was interrupted: %s",
+				 errmsg("the comparison of a table with a new file (OID %u) was interrupted: %s", request->table,
 						has_given_way ? "another process has waited for it" : request->message)));
 	if (has_given_way || is_disturbance(request))
 	{
