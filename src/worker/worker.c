@@ -64,8 +64,8 @@ static bool state_told = false; /* the registry says why this process ends */
 static bool reported = false;	/* and so does the log: the postmaster need not mention the end */
 
 /*
- * After pause() or drop_pipeline() no next worker aborts an open transaction, and consumers would wait for its timeout.
- * So a slow broker gets this time for the abort.
+ * If no next worker follows, as after pause() or in the state failed, consumers would wait for the timeout of an open
+ * transaction.  So a slow broker gets this time for the abort.
  */
 #define LAST_ABORT_MS 5000
 
@@ -74,6 +74,7 @@ static void
 pipeline_exit(int code, Datum arg)
 {
 	TkPipelineEntry *entry = tk_pipeline->entry;
+	bool		is_last = !entry->wanted || tk_mode != TK_MODE_SEND || (orderly_exit && state_told);
 
 	if (!orderly_exit)
 		tk_note_failure();
@@ -81,7 +82,7 @@ pipeline_exit(int code, Datum arg)
 	tk_set_waiting(entry, false);
 	tk_stats_detach();
 	tk_end_recovery();
-	tk_abandon_transactions(entry->wanted ? TK_EXIT_PATIENCE_MS : LAST_ABORT_MS);
+	tk_abandon_transactions(is_last ? LAST_ABORT_MS : TK_EXIT_PATIENCE_MS);
 	tk_probes_end();
 
 	/* The slot must be free before the launcher hears that this process has ended. */

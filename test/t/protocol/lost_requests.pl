@@ -280,4 +280,24 @@ subtest 'a pause gives a slow broker the time to abort' => sub {
 };
 
 $scenario->ends_well;
+
+subtest 'a failure that stops the pipeline gives a slow broker the time to abort' => sub {
+	query($node, q(CALL kafka.pause('lost')));
+	query($node, q(SELECT kafka.alter_pipeline('lost', '{"tolerable_failed_checkpoints": 0}')));
+	query($node, q(CALL kafka.resume('lost')));
+	take_turn();
+	set_failpoint($node, 'after-flush:error');
+	$proxy->rule('hold-request', $end_txn);
+	$workload->run(transactions => 5);
+	wait_for_state($node, 'lost', 'failed');
+	wait_until { !defined worker_pid($node, 'lost') } 'the worker to end';
+	is(query($node, q(SELECT now() - last_failed_at > '4s' FROM kafka.stat_checkpoints)), 't',
+		'the worker waits for the answer');
+	is($proxy->hits, 1, '... to its abort');
+	$proxy->rule('pass');
+	$scenario->go_on;
+	query($node, q(CALL kafka.resume('lost')));
+	$scenario->heals('a failure amid a checkpoint');
+};
+
 done_testing();
