@@ -1312,6 +1312,28 @@ copy_children(const TkDefinition *d, Oid relid)
 	}
 }
 
+/* A table's masks also hold for its relatives that are sent under their own names. */
+static List *
+describe_relatives(const TkDefinition *d, Oid relid)
+{
+	List	   *relids = list_delete_oid(tk_tables_above_and_below(list_make1_oid(relid)), relid);
+	List	   *relatives = tk_find_sent_tables(d, relids);
+	ListCell   *lc;
+
+	foreach(lc, relatives)
+		lfirst(lc) = tk_describe(lfirst(lc), TK_ASPECT_OPTIONS, NULL);
+	return relatives;
+}
+
+static void
+compare_relatives(const TkDefinition *d, const List *described)
+{
+	ListCell   *lc;
+
+	foreach(lc, described != NIL ? tk_compare_pipeline(d, described) : NIL)
+		tk_follow_options(d, lfirst_oid(lc), false);
+}
+
 /* Ends the call too.  unmasks: the caller means to take off masks that DDL has kept. */
 static void
 set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
@@ -1321,6 +1343,7 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 	Jsonb	   *before;
 	Jsonb	   *stored;
 	const TkDescription *described;
+	List	   *relatives = NIL;
 	bool		other_records;
 	char	   *what;
 
@@ -1344,9 +1367,12 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 	tk_note_sent_columns(d, tk_tables_above_and_below(list_make1_oid(relid)), false);
 	if (!unmasks)
 		change = tk_spare_kept_masks(d, relid, change);
+	if (tk_has_option(change, "mask"))
+		relatives = describe_relatives(d, relid);
 	before = load_options(d, relid, false);
 	if (before == NULL && owned && change_kept_options(d, relid, change))
 	{
+		compare_relatives(d, relatives);
 		end_call(d, relid, &saved);
 		return;
 	}
@@ -1384,6 +1410,7 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 		tk_follow_options(d, relid, false);
 	if (tk_parse_table_options(before, what)->children != tk_parse_table_options(stored, what)->children)
 		copy_children(d, relid);
+	compare_relatives(d, relatives);
 
 	/* The tables that have shared its former topic may all mask a column that it has sent in clear. */
 	if (tk_has_option(before, "topic") && tk_has_option(change, "topic"))
@@ -1408,25 +1435,9 @@ tk_unmask(PG_FUNCTION_ARGS)
 {
 	TkDefinition *d = begin_call(fcinfo, "unmask()");
 	Oid			relid = PG_GETARG_OID(1);
-	List	   *relatives;
-	Privileged	saved;
-	ListCell   *lc;
 
 	tk_check_table(d->name, relid);
 	d = lock_against_ddl(d->name, relid, true);
-
-	/* The masks have also held for the relatives that are sent under their own names. */
-	tk_begin_privileged(&saved);
-	relatives = tk_find_sent_tables(d, list_delete_oid(tk_tables_above_and_below(list_make1_oid(relid)), relid));
-	foreach(lc, relatives)
-		lfirst(lc) = tk_describe(lfirst(lc), TK_ASPECT_OPTIONS, NULL);
-	tk_end_privileged(&saved);
-	SPI_connect();
 	set_table(d, relid, tk_take_off_masks(d, relid, PG_GETARG_ARRAYTYPE_P(2)), true);
-	tk_begin_privileged(&saved);
-	foreach(lc, tk_compare_pipeline(d, relatives))
-		tk_follow_options(d, lfirst_oid(lc), false);
-	tk_end_privileged(&saved);
-	SPI_finish();
 	PG_RETURN_VOID();
 }

@@ -183,6 +183,18 @@ SQL
 }
 
 #
+# A parent's mask that is taken off has also held for the topic of its child
+#
+query($node, "CREATE TABLE parent $columns; CREATE TABLE child (PRIMARY KEY (id)) INHERITS (parent);
+	INSERT INTO child VALUES (1, 'a')", database => 'own');
+create_pipeline($node, 'topics_child', database => 'own', tables => [qw(parent child)],
+	options => { tables => { parent => { mask => { email => 'omit' } } } });
+consume_until('topics_child.public.child', 1);
+query($node, q(SELECT kafka.set_table('topics_child', 'parent', '{"mask": null}')), database => 'own');
+is(query($node, q(SELECT kind FROM kafka.warnings WHERE "table"::text ~ 'child'), database => 'own'),
+	'rows_missing', "set_table() on a parent warns that its child's topic lacks the column");
+
+#
 # Masks that were set before the update to version 1.2
 #
 query($node, <<"SQL", database => 'updated');
