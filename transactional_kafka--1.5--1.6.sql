@@ -14,8 +14,8 @@ ALTER TABLE kafka.relay_table ADD doubt_kind kafka.relay_doubt_kind NOT NULL DEF
 UPDATE kafka.relay_table SET doubt_kind = 'verification' WHERE doubt = 'a verification has compared it with the source';
 UPDATE kafka.relay_table SET doubt_kind = 'only_inserts' WHERE doubt = 'the source has published only its inserts';
 
+-- "sizes" replaces the column row_bytes, which stays: PostgreSQL's test type_sanity reports dropped columns.
 ALTER TABLE kafka.relay_range
-	DROP row_bytes,					-- it is a part of "sizes"
 	ADD read_until text[],				-- for each column of the key, its bound in the source's order
 	ADD begun_by xid8,				-- the rows of later transactions have come from the source,
 	ADD begun_in oid,				-- as long as the copy has this file
