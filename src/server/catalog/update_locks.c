@@ -10,12 +10,14 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 #include "utils/varlena.h"
 
 #include "server/catalog/update_locks.h"
+
+/* Two tables that are never free at once would starve the update.  After so many waits it locks as other DDL does. */
+#define MOST_SINGLE_WAITS 20
 
 /* One row for each script, from the update to 1.1 on.  test/t/upgrade/update.pl fails if a name is missing. */
 static const struct
@@ -79,14 +81,16 @@ tk_lock_for_update(Oid schema)
 {
 	List	   *relids = list_altered(schema);
 	Oid			busy = try_locks(relids);
+	ListCell   *lc;
 
-	while (OidIsValid(busy))
+	for (int i = 0; i < MOST_SINGLE_WAITS && OidIsValid(busy); i++)
 	{
 		Oid			awaited = busy;
 
-		CHECK_FOR_INTERRUPTS();
 		LockRelationOid(awaited, AccessExclusiveLock);
 		busy = try_locks(relids);
 		UnlockRelationOid(awaited, AccessExclusiveLock);	/* after a success, try_locks() holds it too */
 	}
+	foreach(lc, OidIsValid(busy) ? relids : NIL)
+		LockRelationOid(lfirst_oid(lc), AccessExclusiveLock);
 }

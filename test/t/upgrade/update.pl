@@ -217,6 +217,28 @@ foreach my $order ([qw(1.1 snapshot copy_request)], [qw(1.1 copy_request snapsho
 	is($updater->{errors}, '', "the update lets a reader of $first go on to $second");
 }
 
+# Two sessions take turns, so that one of their two tables is always in use.
+query($busy, "$update TO '1.5'");
+my @turns = ([ $reader, 'relay' ], [ open_session($busy), 'relay_range' ]);
+my $holds_locks;
+
+$reader->($_) foreach 'BEGIN', 'SELECT FROM kafka.relay';
+my $starved = background_sql($busy, $update);
+foreach (1 .. 30)
+{
+	wait_until { query($busy, "SELECT count(*) FROM pg_locks WHERE relation = 'kafka.$turns[0][1]'::regclass
+		AND NOT granted") }
+	"the update to wait for $turns[0][1]";
+	$holds_locks = query($busy, q(SELECT count(*) FROM pg_locks WHERE relation = 'kafka.relay_tables'::regclass));
+	last if $holds_locks;
+	$turns[1][0]->($_) foreach 'BEGIN', "SELECT FROM kafka.$turns[1][1]";
+	$turns[0][0]->('COMMIT');
+	@turns = reverse @turns;
+}
+$turns[0][0]->('COMMIT');
+$starved->{run}->finish;
+is("$holds_locks|$starved->{errors}", '1|', 'an update that never finds all tables free begins to keep its locks');
+
 # The scripts take no further lock for which a reader or writer of an existing table or view would wait.
 my $strong_locks = q{SELECT string_agg(DISTINCT relname, ' ' ORDER BY relname)
 	FROM pg_locks JOIN existing USING (relation)
