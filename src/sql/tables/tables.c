@@ -1287,6 +1287,8 @@ refuse_stranger(const TkDefinition *d, Oid relid, Jsonb *change)
 	ereport(ERROR,
 			(errcode(ERRCODE_UNDEFINED_OBJECT),
 			 errmsg("table %s is not part of pipeline \"%s\"", table, d->name),
+			 d->routing.leaves && get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
+			 errhint("Set the options of each partition. The pipeline's option column_rules hides columns of all.") :
 			 tk_find_sending(d, relid).fate == TK_TABLE_UNSELECTED ?
 			 errhint("Let the pipeline's patterns select it: %s.",
 					 tk_propose_pipeline_options(d, "{\"include\": <patterns>, \"exclude\": <patterns>}")) :
