@@ -1,6 +1,6 @@
 /*
  * update_locks.c
- *	  Takes the locks of ALTER EXTENSION UPDATE without a deadlock.
+ *	  Takes the locks of ALTER EXTENSION UPDATE at once, to avoid deadlocks.
  *
  * Workers, exporters and applications read the extension's tables and views in
  * any order.  So an update takes all its locks first, and waits for one only

@@ -1,6 +1,6 @@
 /*
  * update_locks.h
- *	  Takes the locks of ALTER EXTENSION UPDATE without a deadlock.
+ *	  Takes the locks of ALTER EXTENSION UPDATE at once, to avoid deadlocks.
  */
 #ifndef TK_UPDATE_LOCKS_H
 #define TK_UPDATE_LOCKS_H
