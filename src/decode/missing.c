@@ -302,6 +302,10 @@ settle_miss(const TkTable *table, Relation relation, const Gap *gap)
 			repeat_snapshot(relation, gap->miss);
 			return;
 		case TK_MISS_UNKNOWN:
+			/* change.c holds the event back, and the row's new version is not in the present snapshot. */
+			if (in_snapshot && table->relation->outbox.routed && !tk_copies_is_supplying())
+				repeat_snapshot(relation, gap->miss);
+			break;
 		case TK_MISS_UNDELIVERABLE:
 			break;
 	}
