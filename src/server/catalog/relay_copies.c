@@ -144,14 +144,38 @@ may_have_wrong_rows(const TkRow *copy)
 	return !tk_is_null(copy, "doubt") && DatumGetBool(tk_get_value(copy, "filled")) && tk_is_null(copy, "obstacle");
 }
 
+static bool
+has_request(int32 pipeline_id, Oid relid)
+{
+	return tk_find_row("copy_request",
+					   TK_CELLS(TK_OF_PIPELINE(pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)))) != NULL;
+}
+
+static bool
+is_supplied(const TkRow *copy)
+{
+	return !tk_is_null(copy, "is_supplied") && DatumGetBool(tk_get_value(copy, "is_supplied"));
+}
+
 bool
 tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid)
 {
 	const TkRow *copy = find_copy(relid);
-	const TkCell *request = TK_CELLS(TK_OF_PIPELINE(pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)));
 
 	return copy != NULL &&
-		(may_have_wrong_rows(copy) || tk_has_fetched_ranges(relid) || tk_find_row("copy_request", request) != NULL);
+		(may_have_wrong_rows(copy) || tk_has_fetched_ranges(relid) || has_request(pipeline_id, relid));
+}
+
+bool
+tk_awaits_keyed_rows(int32 pipeline_id, Oid relid)
+{
+	const TkRow *copy = find_copy(relid);
+
+	if (copy == NULL || is_supplied(copy) || (tk_is_null(copy, "primary_key") && tk_is_null(copy, "identity_index")))
+		return false;
+	if (DatumGetBool(tk_get_value(copy, "filled")))
+		return has_request(pipeline_id, relid);
+	return !tk_is_null(copy, "doubt") && tk_is_null(copy, "obstacle");
 }
 
 TransactionId
@@ -159,7 +183,7 @@ tk_find_copy_writer(Oid relid)
 {
 	const TkRow *copy = find_copy(relid);
 
-	if (copy == NULL || (!tk_is_null(copy, "is_supplied") && DatumGetBool(tk_get_value(copy, "is_supplied"))))
+	if (copy == NULL || is_supplied(copy))
 		return InvalidTransactionId;
 	return HeapTupleHeaderGetXmin(copy->tuple->t_data);
 }

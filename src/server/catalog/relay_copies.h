@@ -58,6 +58,9 @@ extern bool tk_has_fetched_ranges(Oid relid);
  */
 extern bool tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid);
 
+/* Is it a stored copy with a key, and has the relay yet to fill it, or the pipeline to take up its request? */
+extern bool tk_awaits_keyed_rows(int32 pipeline_id, Oid relid);
+
 /* Returns a transaction that has committed after the quiet writes of all settled doubts.  Invalid: no stored copy. */
 extern TransactionId tk_find_copy_writer(Oid relid);
 
