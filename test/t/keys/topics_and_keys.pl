@@ -167,7 +167,7 @@ INSERT INTO days VALUES (10);
 INSERT INTO days_3 VALUES (30);
 CALL kafka.create_pipeline('leaves', 'kafka', options => '{"partitions": "leaf", "include": "public\\.days.*"}');
 SQL
-like(($node->psql($leaves[1], q(SELECT kafka.set_table('leaves', 'days', '{"mask": {}}'))))[2],
+like(($node->psql($leaves[1], q(SELECT kafka.set_table('leaves', 'days', '{"topic": "days"}'))))[2],
 	qr/HINT:  Set the options of each partition/, 'no hint proposes to add a table whose partitions are sent');
 settle($node, 'leaves', @leaves);
 query($node, <<'SQL', @leaves);
