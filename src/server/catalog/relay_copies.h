@@ -58,7 +58,10 @@ extern bool tk_has_fetched_ranges(Oid relid);
  */
 extern bool tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid);
 
-/* Is it a stored copy with a key, and has the relay yet to fill it, or the pipeline to take up its request? */
+/*
+ * True for a stored copy with a key while the relay has yet to fill that copy, or while the pipeline has yet to carry
+ * out a request for the copy's snapshot.
+ */
 extern bool tk_awaits_keyed_rows(int32 pipeline_id, Oid relid);
 
 /* Returns a transaction that has committed after the quiet writes of all settled doubts.  Invalid: no stored copy. */
