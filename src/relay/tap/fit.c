@@ -70,6 +70,16 @@ make_room(const TkStreamedChange *change, const TkRanges *ranges, HeapTuple own)
 }
 
 /*
+ * Until its first fetch a new copy must have only rows that the stream has inserted, because its snapshot leaves these
+ * out (../first_rows.c).  The row of an UPDATE would be lost for a pipeline that sends no updates.
+ */
+static bool
+has_only_inserted_rows(const TkStreamedTable *table, const TkRanges *ranges)
+{
+	return table->is_unfilled && XLogRecPtrIsInvalid(ranges->ahead_until);
+}
+
+/*
  * A range that has been read is not read again, so an UPDATE must leave its new row there, or have that row fetched.
  * A row that moves takes the copy's TOASTed values along, and a step that would correct them under the old key no
  * longer finds the row.  Returns whether the change still has to be applied, which PostgreSQL can't do if it compares
@@ -83,9 +93,12 @@ keep_ranges_right(const TkStreamedChange *change, const TkRanges *ranges, HeapTu
 
 	if (own == NULL && !may_be_ahead(ranges))
 		tk_note_difference(change->table, TK_COPY_CHANGES);
-	if (lacks_values && own == NULL)
+	if (own == NULL && change->new != NULL && (lacks_values || has_only_inserted_rows(change->table, ranges)))
+	{
 		tk_note_key(change->copy, ranges, change->new, TK_KEY_FETCH);
-	else if (lacks_values)
+		return false;
+	}
+	if (lacks_values)
 		tk_note_move(change->copy, ranges, own, change->new);
 	if (own != NULL && change->map->remoterel.replident != REPLICA_IDENTITY_FULL)
 		return true;
