@@ -42,7 +42,7 @@ CREATE INDEX relay_table_switches ON kafka.relay_table ("table") WHERE is_stored
 
 CREATE FUNCTION kafka.relay_request_first_rows(copy regclass) RETURNS void
 AS 'MODULE_PATHNAME', 'tk_relay_request_first_rows' LANGUAGE C STRICT;
-COMMENT ON FUNCTION kafka.relay_request_first_rows(regclass) IS 'internal: asks for the snapshots of a supplied table';
+COMMENT ON FUNCTION kafka.relay_request_first_rows(regclass) IS 'internal: asks for the snapshots of an empty copy';
 CREATE FUNCTION kafka.relay_propose_storing(copy regclass) RETURNS text
 AS 'MODULE_PATHNAME', 'tk_relay_propose_storing' LANGUAGE C STABLE STRICT;
 COMMENT ON FUNCTION kafka.relay_propose_storing(regclass) IS 'internal: the hint that has a table stored';
@@ -1804,7 +1804,7 @@ BEGIN
 	PERFORM kafka.relay_store_description(known, received, notes, plan.obstacle, plan.hint);
 	PERFORM kafka.relay_follow_root(known, received) WHERE received ? 'bound' AND NOT is_new;
 	PERFORM kafka.relay_request_first_rows(known."table")
-	WHERE known.is_supplied AND NOT known.filled AND plan.applies AND received -> 'logged' = 'true';
+	WHERE (known.is_supplied OR is_new) AND NOT known.filled AND plan.applies AND received -> 'logged' = 'true';
 	PERFORM kafka.relay_follow_own_row(known."table", known.description, received);
 	PERFORM kafka.relay_follow_successor(known."table", is_late) WHERE is_successor AND NOT plan.goes_on;
 END $$;

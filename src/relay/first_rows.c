@@ -20,6 +20,7 @@
 #include "relay/copy_rows.h"
 #include "relay/first_rows.h"
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/supplied.h"
@@ -140,8 +141,9 @@ tk_request_first_rows(const TkDefinition *d, Oid relid, bool is_outbox)
 /*
  * SQL: kafka.relay_request_first_rows(copy regclass) returns void
  *
- * The request for a supplied table precedes its first change in the WAL.  So a pipeline remembers the events that it
- * sends from then on (../decode/announced.c), and the snapshot leaves these out.
+ * The request for a supplied table, or for a new partition of an outbox, precedes the table's first change in the WAL.
+ * So a pipeline remembers the events that it sends from then on (../decode/announced.c), and the snapshot leaves these
+ * out.
  */
 Datum
 tk_relay_request_first_rows(PG_FUNCTION_ARGS)
@@ -156,7 +158,8 @@ tk_relay_request_first_rows(PG_FUNCTION_ARGS)
 	{
 		const TkSentTable *table = lfirst(lc);
 
-		if (table->options->snapshot && tk_sends_rows_of(table, relid) && !owes_unknown_rows(table->d, relid, false))
+		if (table->options->snapshot && (tk_is_supplied(relid) || tk_awaits_older_events(table->d, relid)) &&
+			tk_sends_rows_of(table, relid) && !owes_unknown_rows(table->d, relid, false))
 			(void) tk_request_locked_joins(table->d, list_make1_oid(relid), TK_REPEAT_NONE);
 	}
 	tk_end_section(&saved);

@@ -168,7 +168,9 @@ begin_snapshot(TkSnapshot *snapshot, int64 *number)
 		return;
 	(*number)++;
 	tk_reset_supply(tk_pipeline->definition->pipeline_id, snapshot->table);
-	if (snapshot->repetition != TK_REPEAT_NONE)
+
+	/* A snapshot that waits for a relay's fill sends no row, because it begins again at the end of that fill. */
+	if (snapshot->repetition != TK_REPEAT_NONE && !tk_awaits_older_events(tk_pipeline->definition, snapshot->table))
 		tk_count_repetition(tk_qualified_name(snapshot->table), tk_repetition_name(snapshot->repetition));
 }
 

@@ -67,8 +67,7 @@ check_table(const TkCopiedTable *table, Relation rel)
 
 	if (tk_is_supplied(table->relid))
 		return result;
-	if (tk_awaits_older_events(table->relid) ||
-		tk_must_snapshot_await_relay(tk_pipeline->definition->pipeline_id, table->relid))
+	if (tk_must_snapshot_await_relay(tk_pipeline->definition, table->relid))
 		return TK_CHUNK_IN_RANGES;
 	if (result == TK_CHUNK_OK &&
 		tk_snapshot_set_has_expired(&table->set, U64FromFullTransactionId(ReadNextFullTransactionId())))

@@ -15,7 +15,6 @@
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warnings.h"
 #include "server/failpoint.h"
@@ -128,14 +127,6 @@ list_tables(const List *snapshots, bool resyncs)
 	return result;
 }
 
-bool
-tk_awaits_older_events(Oid relid)
-{
-	const TkDefinition *d = tk_pipeline->definition;
-
-	return tk_awaits_keyed_rows(d->pipeline_id, relid) && tk_without_outboxes(d, list_make1_oid(relid)) == NIL;
-}
-
 /*
  * Tells the stream and the scan of the snapshots that are not finished.  A request is in the WAL, then in its table,
  * and then in kafka.snapshot.  They are read in this order, so that none is missed.
@@ -163,8 +154,7 @@ load_tables(void)
 			tables = lappend(tables, table);
 			MemoryContextSwitchTo(caller);
 		}
-		if (snapshot->bounds.last_row != 0 ? snapshot->state != TK_SNAPSHOT_COPYING :
-			tk_awaits_older_events(snapshot->table))
+		else if (snapshot->bounds.last_row != 0)
 			awaited = lappend_oid(awaited, snapshot->table);
 	}
 	pg_atomic_write_u32(&tk_pipeline->entry->owes_rows, snapshots != NIL || awaited != NIL);

@@ -46,12 +46,6 @@ extern void tk_snapshot_serve(long *timeout);
  */
 extern void tk_snapshot_note_repeated(void);
 
-/*
- * Is it an outbox whose copy a relay has yet to fill?  Then its snapshot waits, and the stream remembers the events
- * that it sends meanwhile.  Otherwise an UPDATE during the snapshot that follows the fill would send these again.
- */
-extern bool tk_awaits_older_events(Oid relid);
-
 /* All rows of the table are in the open checkpoint, or in earlier ones. */
 extern void tk_snapshot_finished(const TkCopiedTable *table);
 

@@ -283,7 +283,7 @@ BEGIN
 	PERFORM kafka.relay_store_description(known, received, notes, plan.obstacle, plan.hint);
 	PERFORM kafka.relay_follow_root(known, received) WHERE received ? 'bound' AND NOT is_new;
 	PERFORM kafka.relay_request_first_rows(known."table")
-	WHERE known.is_supplied AND NOT known.filled AND plan.applies AND received -> 'logged' = 'true';
+	WHERE (known.is_supplied OR is_new) AND NOT known.filled AND plan.applies AND received -> 'logged' = 'true';
 	PERFORM kafka.relay_follow_own_row(known."table", known.description, received);
 	PERFORM kafka.relay_follow_successor(known."table", is_late) WHERE is_successor AND NOT plan.goes_on;
 END $$;

@@ -32,6 +32,7 @@
 
 #include "protocol/snapshot_set.h"
 #include "server/catalog/journal.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/statement.h"
 #include "server/catalog/supplied.h"
@@ -136,7 +137,7 @@ is_writer(Relation rel)
 static void
 find_bounds(const TkDefinition *d, Relation rel, bool sent, TkSnapshotEvent *event)
 {
-	int64		last_row = find_last_row(rel);
+	int64		last_row = tk_awaits_older_events(d, RelationGetRelid(rel)) ? TK_ALL_ROWS : find_last_row(rel);
 	bool		is_new = tk_has_new_file(rel);
 	bool		has_written = last_row != 0 && !tk_is_supplied(RelationGetRelid(rel)) &&
 	(is_new || (!sent && is_writer(rel)));

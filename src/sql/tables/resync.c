@@ -16,6 +16,7 @@
 #include "utils/lsyscache.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
@@ -286,7 +287,12 @@ tk_follow_options(const TkDefinition *d, Oid relid, bool selection)
 		(void) tk_carry_out_requests(d, lfirst_oid(lc));
 		snapshot = tk_load_snapshot(d, lfirst_oid(lc));
 		if (snapshot->state == TK_SNAPSHOT_NONE || snapshot->state == TK_SNAPSHOT_DONE)
+		{
+			/* The table has just become an outbox, and its copy was still empty when it joined. */
+			if (wants_snapshots(d) && !snapshot->cancelled && tk_awaits_older_events(d, snapshot->table))
+				join_now(d, snapshot->table, TK_REPEAT_OPTIONS);
 			continue;
+		}
 
 		/* A route changes the operations that are published, too. */
 		tk_find_publishers(d, snapshot->table, &publishers);

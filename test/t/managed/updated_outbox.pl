@@ -35,9 +35,13 @@ sub has_events
 
 query($source, "CREATE TABLE $_ (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text,
 	is_done boolean); ALTER TABLE $_ ALTER payload SET STORAGE EXTERNAL; " . insert($_, 1, 2))
-  foreach qw(doubted marked_early marked_late);
-create_relay($relay, 'marked', $source, q(include => '.*doubted'));
-create_pipeline($relay, 'marked');
+  foreach qw(doubted marked_early marked_late rerouted only_inserts);
+query($source, q(CREATE TABLE parted (LIKE doubted INCLUDING ALL) PARTITION BY RANGE (id);
+	CREATE SCHEMA apart; CREATE TABLE apart.part (LIKE doubted INCLUDING ALL);
+	INSERT INTO apart.part SELECT id, 'marked_parted', aggregateid, type, payload FROM doubted));
+create_relay($relay, 'marked', $source, q(include => '.*(doubted|parted)'));
+create_pipeline($relay, 'marked', options => {include => '.*rerouted'});
+add_outbox('parted');
 
 # The lock keeps the copy in doubt until the UPDATE has committed, so the pipeline gets no TOASTed value with it.
 $writer->($_) foreach 'BEGIN', 'LOCK doubted', 'UPDATE doubted SET is_done = true';
@@ -47,22 +51,45 @@ $writer->('COMMIT');
 has_events('doubted', 'a snapshot sends the event that an UPDATE of a doubted copy has lacked');
 
 # The relay fills a new copy only when the older writers of its table have ended.
-my @new = qw(marked_early marked_late);
+my @new  = qw(marked_early marked_late rerouted only_inserts);
+my @late = qw(marked_late rerouted parted);
 
 $writer->($_) foreach 'BEGIN', map { insert($_, 3, 3) } @new;
-query($relay, q(CALL kafka.alter_relay('marked', include => '.*')));
-wait_until { query($relay, 'SELECT count(*) FROM kafka.relay_progress') == 3 } 'the empty copies';
-add_outbox($_) foreach @new;
-query($source, insert($_, 4, 5)) foreach @new;
+query($relay, q(CALL kafka.alter_relay('marked', include => 'public[.].*')));
+wait_until { query($relay, 'SELECT count(*) FROM kafka.relay_range') == @new } 'the empty copies';
+add_outbox($_) foreach qw(marked_early marked_late);
+query($relay, q(SELECT kafka.add_table('marked', 'only_inserts', '{"operations": ["insert"]}')));
+
+# The table "rerouted" has joined by the pipeline's pattern, and becomes an outbox only after its first INSERT.
+query($source, insert('rerouted', 6, 6));
+consume_until('marked.public.rerouted', 1, settle => 0);
+query($relay, q(SELECT kafka.set_table('marked', 'rerouted', '{"route": "outbox"}')));
+
+# A table that is being attached has no older writer, so a fail-point holds up its fill.
+set_failpoint($relay, 'relay-ranges-read:wait');
+wait_until { logged($relay, qr/fail-point "relay-ranges-read" waits/) } 'the fail-point';
+query($source, 'ALTER TABLE parted ATTACH PARTITION apart.part DEFAULT');
+
+query($source, insert($_, 4, 5)) foreach @new, 'parted';
 query($source, 'UPDATE marked_early SET is_done = true');
-consume_until("outbox.event.marked_$_", 2, settle => 0) foreach @new;
+query($source, "UPDATE $_ SET is_done = true WHERE id IN (1, 5)") foreach qw(rerouted parted only_inserts);
+wait_until { query($relay, 'SELECT is_done FROM only_inserts WHERE id = 5') } 'the early UPDATE';
+consume_until("outbox.event.marked_$_", 2, settle => 0) foreach 'marked_early', @late;
 query($relay, q(CALL kafka.pause('marked')));
+ok(!logged($relay, qr/may send rows of table \S*(?:early|rerouted|part) again/),
+	'a snapshot that waits for the fill counts as no repetition');
+
+set_failpoint($relay, '');
 $writer->('ROLLBACK');
 wait_until { query($relay, 'SELECT count(doubt) FROM kafka.relay_table') == 0 } 'the copies to be filled';
-query($source, 'UPDATE marked_late SET is_done = true WHERE id > 1');
-wait_until { query($relay, 'SELECT count(is_done) FROM marked_late') == 3 } 'the UPDATE';
+query($source, "UPDATE $_ SET is_done = true WHERE id BETWEEN 2 AND 5") foreach @late;
+wait_until { query($relay, 'SELECT count(is_done) FROM parted') == 4 } 'the late UPDATE';
 query($relay, q(CALL kafka.resume('marked')));
 has_events('marked_early', 'an UPDATE before the copy is filled repeats and loses no event');
 has_events('marked_late', 'nor does an UPDATE between the fill and the snapshot');
+has_events('rerouted', 'a table that becomes an outbox during its fill sends each event once');
+has_events('parted', 'so does a partition that comes with rows');
+is(join(' ', sort map { $_->{key} =~ /(\d+)/ } consume('marked.public.only_inserts')),
+	'1 2 4 5', 'a table that sends no updates gets the older rows that were updated before its fill');
 
 done_testing();
