@@ -110,7 +110,8 @@ has_changes('keyless', [ 'u {v:-1} {v:5}', 'd {v:-2} null' ], '... also without 
 has_changes('shifted', [ 'c null {code:2,id:1}', 'd {code:2} null', 'c null {code:3,id:1}' ],
 	'wrong rows in two unique indexes give way unseen');
 has_changes('swapped', ['d {id:2} null'], 'a DELETE after a swap arrives before the rows');
-is(join(' ', map { $_->{payload} } consume('outbox.event.rd')), '12 13', 'an outbox that awaits its rows sends events');
+is(join(' ', map { $_->{payload} } consume('outbox.event.rd')), '12 13 11',
+	'an outbox that awaits its rows sends new events, and an older one at its UPDATE, as in any snapshot');
 
 # Writes to a copy stand for any difference of which the relay doesn't know.
 query($source, 'INSERT INTO lacking VALUES (1, 1), (2, 2)');
