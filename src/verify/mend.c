@@ -236,7 +236,7 @@ make_attempts(TkComparison *c, bool rows_too)
  * A former key is one from before a change of the table's key, such as {"id":1} after the key has become (region, id).
  * A consumer may apply its delete to a live row, and we can't tell to which.  So after each such delete all rows count
  * as missing (judge.c), and no row is sent until all former keys are deleted.  Later rounds skip the rows that have
- * matched, so if there are any, the comparison must begin anew.
+ * matched and those that were inserted since the first round, so the comparison must begin anew.
  */
 void
 tk_mend_topic(TkComparison *c)
@@ -247,7 +247,7 @@ tk_mend_topic(TkComparison *c)
 	{
 		c->sends_expired = true;
 		make_attempts(c, false);
-		c->outdated |= c->former_deleted_ms != deleted_ms && c->matching > 0;
+		c->outdated |= c->former_deleted_ms != deleted_ms;
 	}
 	make_attempts(c, true);
 }

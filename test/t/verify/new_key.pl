@@ -69,6 +69,24 @@ foreach my $variant (@variants[ 0 .. by_tier(3, 4) ])
 }
 
 #
+# No row matches in the first round, and the application inserts a row before the old keys are deleted.
+#
+$name = 'rekey_inserted';
+query($node, "CREATE TABLE $name (a int PRIMARY KEY); INSERT INTO $name VALUES (1)");
+create_pipeline($node, $name, tables => [$name], options => { topic_partitions => 1 });
+query($node, "ALTER TABLE $name RENAME a TO id");
+set_failpoint($node, 'verify-table-locked:wait@2');
+my $repair = background_sql($node, "CALL kafka.repair('$name', delete_stale => true)");
+wait_until { logged($node, qr/fail-point "verify-table-locked" waits/) } 'the second round';
+query($node, "INSERT INTO $name VALUES (2)");
+all_sent($node, $name);
+set_failpoint($node, '');
+$repair->{run}->finish;
+is(replay(2), 'delete row row; 2 keys', 'a row that is inserted during the repair is sent again after the deletes');
+is(verify($node, $name, $name), 'equal: 2 matching', '... so the next comparison finds no missing row');
+drop();
+
+#
 # A table that is emptied before it gets a new key has left keys of the old form too.
 #
 foreach my $case (
