@@ -20,16 +20,26 @@
 #include "relay/tap/fit.h"
 #include "relay/tap/upstream.h"
 
+/* The end of a fill locks the copy against writers while it has this lock, so the tap must take this lock first. */
+static bool
+lock_if_doubted(const TkStreamedTable *table)
+{
+	if (!table->is_doubted)
+		return false;
+	tk_join_transaction();
+	if (table->ranges_in != tk_streamed_xid)
+		tk_lock_out_ranges(table->copy, RowExclusiveLock);
+	return true;
+}
+
 /* No range writes to the copy until the commit, so its ranges are looked up once.  That lookup ends the command. */
 static const TkRanges *
-lock_ranges(TkStreamedTable *table, Relation copy)
+get_ranges(TkStreamedTable *table, Relation copy)
 {
 	if (table->ranges_in != tk_streamed_xid)
 	{
-		const TkRanges *found;
+		const TkRanges *found = tk_find_ranges(copy);
 
-		tk_lock_out_ranges(table->copy, RowExclusiveLock);
-		found = tk_find_ranges(copy);
 		table->ranges.nkeys = 0;
 		if (found != NULL)
 			table->ranges = *found;
@@ -117,8 +127,9 @@ keep_ranges_right(const TkStreamedChange *change, const TkRanges *ranges, HeapTu
 TkApplying
 tk_fit_change(TkStreamedTable *table, char kind, StringInfoData body)
 {
+	bool		is_locked = lock_if_doubted(table);
 	TkStreamedChange *change = tk_open_change(table, kind, body);
-	const TkRanges *ranges = table->is_doubted ? lock_ranges(table, change->copy) : NULL;
+	const TkRanges *ranges = is_locked ? get_ranges(table, change->copy) : NULL;
 	HeapTuple	own = find_own_row(change, ranges);
 	TkApplying	applying;
 

@@ -92,4 +92,16 @@ has_events('parted', 'so does a partition that comes with rows');
 is(join(' ', sort map { $_->{key} =~ /(\d+)/ } consume('marked.public.only_inserts')),
 	'1 2 4 5', 'a table that sends no updates gets the older rows that were updated before its fill');
 
+# The end of a fill would deadlock with an apply worker that has locked the copy and then waits for that end.
+set_failpoint($relay, 'relay-ranges-settled:wait');
+query($relay, q(SELECT kafka.relay_doubt('{doubted}', 'a test says so')));
+wait_until { logged($relay, qr/fail-point "relay-ranges-settled" waits/) } 'the end of the ranges';
+query($source, insert('doubted', 3, 3));
+my $waiter = wait_until { query($relay, q(SELECT pid FROM pg_locks WHERE objid = 'doubted'::regclass AND NOT granted)) }
+'the apply worker to wait';
+is(query($relay, "SELECT mode FROM pg_locks WHERE pid = $waiter AND relation = 'doubted'::regclass
+	AND mode <> 'AccessShareLock'"), '', 'a change awaits the end of the ranges before it locks the copy');
+set_failpoint($relay, '');
+has_events('doubted', '... and is sent afterwards');
+
 done_testing();
