@@ -20,7 +20,6 @@
 #include "relay/copy_rows.h"
 #include "relay/first_rows.h"
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/supplied.h"

@@ -35,6 +35,7 @@
 #include "protocol/pipeline.h"
 #include "protocol/snapshot_set.h"
 #include "server/catalog/relay_copies.h"
+#include "server/catalog/snapshot_request.h"
 #include "server/catalog/supplied.h"
 #include "server/failpoint.h"
 #include "server/runtime/clock.h"
@@ -67,7 +68,8 @@ check_table(const TkCopiedTable *table, Relation rel)
 
 	if (tk_is_supplied(table->relid))
 		return result;
-	if (tk_must_snapshot_await_relay(tk_pipeline->definition, table->relid))
+	if (tk_awaits_older_events(tk_pipeline->definition, table->relid) ||
+		tk_must_snapshot_await_relay(tk_pipeline->definition->pipeline_id, table->relid))
 		return TK_CHUNK_IN_RANGES;
 	if (result == TK_CHUNK_OK &&
 		tk_snapshot_set_has_expired(&table->set, U64FromFullTransactionId(ReadNextFullTransactionId())))

@@ -20,7 +20,6 @@
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/statement.h"
-#include "server/table/leaves.h"
 
 bool		(*tk_relay_scout_hook) (void) = NULL;
 void		(*tk_relay_verify_hook) (Oid table) = NULL;
@@ -151,31 +150,24 @@ is_supplied(const TkRow *copy)
 	return !tk_is_null(copy, "is_supplied") && DatumGetBool(tk_get_value(copy, "is_supplied"));
 }
 
-/* Without a key, a snapshot can't tell which of its rows the stream has sent (decode/sent_events.c). */
-static bool
-awaits_older_events(const TkDefinition *d, Oid relid, const TkRow *copy)
-{
-	return copy != NULL && !is_supplied(copy) && !DatumGetBool(tk_get_value(copy, "filled")) &&
-		!tk_is_null(copy, "doubt") && tk_is_null(copy, "obstacle") &&
-		(!tk_is_null(copy, "primary_key") || !tk_is_null(copy, "identity_index")) &&
-		tk_without_outboxes(d, list_make1_oid(relid)) == NIL;
-}
-
 bool
-tk_awaits_older_events(const TkDefinition *d, Oid relid)
-{
-	return awaits_older_events(d, relid, find_copy(relid));
-}
-
-bool
-tk_must_snapshot_await_relay(const TkDefinition *d, Oid relid)
+tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid)
 {
 	const TkRow *copy = find_copy(relid);
-	const TkCell *request = TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)));
+	const TkCell *request = TK_CELLS(TK_OF_PIPELINE(pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)));
 
 	return copy != NULL &&
-		(may_have_wrong_rows(copy) || awaits_older_events(d, relid, copy) || tk_has_fetched_ranges(relid) ||
-		 tk_find_row("copy_request", request) != NULL);
+		(may_have_wrong_rows(copy) || tk_has_fetched_ranges(relid) || tk_find_row("copy_request", request) != NULL);
+}
+
+bool
+tk_awaits_keyed_rows(Oid relid)
+{
+	const TkRow *copy = find_copy(relid);
+
+	return copy != NULL && !is_supplied(copy) && !DatumGetBool(tk_get_value(copy, "filled")) &&
+		!tk_is_null(copy, "doubt") && tk_is_null(copy, "obstacle") &&
+		(!tk_is_null(copy, "primary_key") || !tk_is_null(copy, "identity_index"));
 }
 
 TransactionId

@@ -9,8 +9,6 @@
 
 #include "nodes/pg_list.h"
 
-#include "server/catalog/catalog.h"
-
 /* The names of a relay's subscription, slot and schemas are this and the relay's name. */
 #define TK_RELAY_PREFIX "kafka_relay_"
 
@@ -58,14 +56,10 @@ extern bool tk_has_fetched_ranges(Oid relid);
  * A copy whose rows may be wrong or newer than the stream has no snapshot, until the pipeline has carried out the
  * request that the end of its doubt may have left.
  */
-extern bool tk_must_snapshot_await_relay(const TkDefinition *d, Oid relid);
+extern bool tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid);
 
-/*
- * Is the table an outbox whose stored copy the relay has yet to fill?  Then the outbox needs a snapshot even while its
- * copy is empty.  That snapshot waits for the fill, so that the stream remembers the events that it sends meanwhile.
- * Otherwise an UPDATE during the snapshot that follows the fill would send those events again.
- */
-extern bool tk_awaits_older_events(const TkDefinition *d, Oid relid);
+/* Is the table a stored copy with a key, which the relay has yet to fill? */
+extern bool tk_awaits_keyed_rows(Oid relid);
 
 /* Returns a transaction that has committed after the quiet writes of all settled doubts.  Invalid: no stored copy. */
 extern TransactionId tk_find_copy_writer(Oid relid);

@@ -55,6 +55,13 @@ extern bool tk_has_own_request(const TkDefinition *d, Oid relid, TkRepetition re
 extern bool tk_is_unfinished(const TkDefinition *d, Oid relid);
 
 /*
+ * Is the table an outbox whose stored copy the relay has yet to fill?  Then the outbox needs a snapshot even while its
+ * copy is empty.  That snapshot waits for the fill, so that the stream remembers the events that it sends meanwhile.
+ * Otherwise an UPDATE during the snapshot that follows the fill would send those events again.
+ */
+extern bool tk_awaits_older_events(const TkDefinition *d, Oid relid);
+
+/*
  * Both take away the requests for this table.  The first one takes all if relid is invalid, and returns the set of
  * tables that had any.  The pipeline must be locked.
  */

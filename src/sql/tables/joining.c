@@ -32,7 +32,6 @@
 
 #include "protocol/snapshot_set.h"
 #include "server/catalog/journal.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/statement.h"
 #include "server/catalog/supplied.h"
