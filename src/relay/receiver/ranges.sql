@@ -63,6 +63,9 @@ DECLARE
 BEGIN
 	UPDATE kafka.relay_range SET is_fill = fills, is_swept = fills WHERE "table" = copy
 	RETURNING NOT t.filled AND ahead_until IS NULL INTO has_only_sent_rows;
+
+	-- No range has been read yet, so the ranges will bring the rows that the tap has missed until now.
+	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind = 'f';
 	IF size = 0 THEN
 		RETURN;
 	END IF;
@@ -109,7 +112,8 @@ COMMENT ON FUNCTION kafka.relay_keep_bounds(jsonb) IS 'internal: where the next 
 -- compared rather than fetched, because the rows that move during a fetch would need another one, without end.
 CREATE FUNCTION kafka.relay_choose_step(copy regclass, plan jsonb, most_bytes bigint, OUT step text, OUT request jsonb,
 	OUT keys text[], OUT notes text[])
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
+SET jit = off SET enable_seqscan = off SET enable_bitmapscan = off AS $$
 DECLARE
 	r kafka.relay_range := (SELECT r FROM kafka.relay_range r JOIN kafka.relay_table t USING ("table", doubts)
 		WHERE "table" = copy AND r.source_key = plan -> 'key');
@@ -125,9 +129,11 @@ BEGIN
 	ELSIF r.is_fill IS NULL THEN
 		step := 'choose';
 	ELSE
-		SELECT k.kind INTO queued FROM kafka.relay_key k WHERE "table" = copy AND k.kind IN ('c', 'f', 'm')
-			AND NOT (k.kind = 'm' AND r.has_right_moves)
-		GROUP BY 1 HAVING k.kind = 'c' OR is_through OR sum(count) >= 1000 ORDER BY 1 LIMIT 1;
+		-- A large UPDATE can leave millions of notes, so a step must read only the first ones.
+		SELECT q.kind INTO queued FROM unnest('{c, f, m}'::"char"[]) q (kind),
+			LATERAL (SELECT count FROM kafka.relay_key k WHERE "table" = copy AND k.kind = q.kind LIMIT 1000) n
+		WHERE NOT (q.kind = 'm' AND r.has_right_moves)
+		GROUP BY 1 HAVING q.kind = 'c' OR is_through OR sum(count) >= 1000 ORDER BY 1 LIMIT 1;
 		step := CASE WHEN queued = 'c' THEN 'compare keys' WHEN queued = 'f' THEN 'fetch keys'
 			WHEN queued = 'm' THEN 'compare moved keys'
 			WHEN is_through THEN 'settle' WHEN r.is_fill THEN 'fetch range' ELSE 'compare range' END;
@@ -201,7 +207,8 @@ COMMENT ON FUNCTION kafka.relay_note_difference(regclass, integer) IS 'internal:
 -- and its notes stay.  The rate forgets what is a minute old.
 -- Returns whether the tap must learn of a difference before the next step.
 CREATE FUNCTION kafka.relay_conclude_read(copy regclass, outcome jsonb, notes text[], differing text[], suspects text[])
-RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
+SET jit = off SET enable_seqscan = off AS $$
 DECLARE
 	step text := outcome ->> 'step';
 	size integer := outcome ->> 'limit';
@@ -210,7 +217,10 @@ DECLARE
 BEGIN
 	-- A row that has moved may have taken the TOASTed values of a newer one, which is no fault of the copy.
 	outcome := outcome - CASE WHEN step ~ 'moved' THEN '{difference, had_wrong_rows}' ELSE '{}' END::text[];
-	DELETE FROM kafka.relay_key WHERE "table" = copy AND kind IN ('c', 'f', 'm') AND concat(ctid, xmin) = ANY (notes);
+
+	-- A note's name begins with its place.  IS TRUE keeps the plan from reading all notes of the table by the index.
+	DELETE FROM kafka.relay_key WHERE ctid = ANY (ARRAY(SELECT rtrim(unnest(notes), '0123456789')::tid))
+		AND ("table" = copy AND kind IN ('c', 'f', 'm') AND concat(ctid, xmin) IN (SELECT unnest(notes))) IS TRUE;
 	PERFORM kafka.relay_queue_keys(copy, 'f', differing), kafka.relay_queue_keys(copy, 'c', suspects);
 	UPDATE kafka.relay_range r
 	SET read_to = CASE WHEN advance > 0 THEN ARRAY(SELECT jsonb_array_elements_text(outcome -> 'last'))

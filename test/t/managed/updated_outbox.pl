@@ -91,6 +91,7 @@ has_events('rerouted', 'a table that becomes an outbox during its fill sends eac
 has_events('parted', 'so does a partition that comes with rows');
 is(join(' ', sort map { $_->{key} =~ /(\d+)/ } consume('marked.public.only_inserts')),
 	'1 2 4 5', 'a table that sends no updates gets the older rows that were updated before its fill');
+ok(logged($relay, qr/has copied table public.only_inserts, .* rows: 4$/m), '... and the relay has read each row once');
 
 # The end of a fill would deadlock with an apply worker that has locked the copy and then waits for that end.
 set_failpoint($relay, 'relay-ranges-settled:wait');
