@@ -365,6 +365,7 @@ removed_records_are_reported(const char *topic)
 {
 	rd_kafka_topic_partition_list_t *before = rd_kafka_topic_partition_list_new(1);
 	rd_kafka_DeleteRecords_t *request;
+	int			failed = 0;
 
 	create_topic(topic, 1);
 	send_letters(plain, topic, 0, "abcd");
@@ -379,6 +380,17 @@ removed_records_are_reported(const char *topic)
 	(void) read_range(topic, 1, 4);
 	check_removed("partition 0 were removed before they were read");
 	CHECK_STR(read_range(topic, 2, 4), "cd");
+
+	/* The broker's refusal may arrive just as its range is given up, and then must not fail the next range. */
+	for (int i = 0; i < 300; i++)
+	{
+		TkKafkaWait brief = {i % 4, NULL};
+
+		begin_range(topic, 1, 4);
+		(void) read_letters(&brief);
+		failed += strcmp(read_range(topic, 2, 4), "cd") != 0;
+	}
+	CHECK_INT(failed, 0);
 
 	delete_topic(topic);
 	(void) read_range(topic, 2, 4);

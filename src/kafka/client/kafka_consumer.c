@@ -37,6 +37,8 @@
 typedef struct Partition
 {
 	bool		reading;		/* librdkafka fetches it, and its range isn't read yet */
+	int64_t		first;
+	int64_t		next;			/* the records before this offset have been returned */
 	int64_t		end;
 	int64_t		stable;			/* the last stable offset, if reading has stopped there; else -1 */
 } Partition;
@@ -242,6 +244,7 @@ tk_consumer_begin(TkConsumer *consumer, const char *topic, const TkOffsetRange *
 			continue;
 		ok = rd_kafka_consume_start_queue(consumer->topic, i, ranges[i].first, consumer->queue) == 0;
 		consumer->partitions[i].reading = ok;
+		consumer->partitions[i].first = consumer->partitions[i].next = ranges[i].first;
 		consumer->partitions[i].end = ranges[i].end;
 		consumer->partitions[i].stable = -1;
 		consumer->nreading += ok;
@@ -333,13 +336,33 @@ is_temporary(int code)
 		cause == TK_CAUSE_TIMED_OUT;
 }
 
+/*
+ * librdkafka drops the records of a former range, but still reports that the broker lacks that range's offset, and then
+ * stops fetching.  Returns true if the message is such a report, and the partition is being fetched again.
+ */
+static bool
+resume_after_late_refusal(TkConsumer *consumer, const rd_kafka_message_t *message)
+{
+	Partition  *partition = &consumer->partitions[message->partition];
+
+	/* The report of a truncated log has no offset. */
+	if (message->offset < 0 || message->offset >= partition->first)
+		return false;
+	stop_partition(consumer, message->partition);
+	partition->reading =
+		rd_kafka_consume_start_queue(consumer->topic, message->partition, partition->next, consumer->queue) == 0;
+	consumer->nreading += partition->reading;
+	return partition->reading;
+}
+
 static TkKafkaStatus
 handle_error(TkConsumer *consumer, const rd_kafka_message_t *message, TkKafkaError *error)
 {
 	int			code = message->err;
 
 	if (code == RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET)
-		return fail_removed(consumer, message->partition, code, error);
+		return resume_after_late_refusal(consumer, message) ? TK_KAFKA_OK :
+			fail_removed(consumer, message->partition, code, error);
 	if (!is_temporary(code))
 		return tk_fail(error, TK_KAFKA_FATAL, tk_cause(code), code, "reading topic \"%s\", partition %d: %s%s",
 					   rd_kafka_topic_name(consumer->topic), (int) message->partition, rd_kafka_message_errstr(message),
@@ -419,6 +442,7 @@ keep_message(TkConsumer *consumer, rd_kafka_message_t *message)
 	if (consumer->check_ms != 0)
 		tk_client_healthy(&consumer->client);
 	consumer->check_ms = 0;
+	consumer->partitions[message->partition].next = message->offset + 1;
 	consumer->partitions[message->partition].stable = -1;
 
 	/* Wake the fetchers before the queue is empty, so that they work while the caller does. */
