@@ -20,7 +20,7 @@
 #include "relay/tap/fit.h"
 #include "relay/tap/upstream.h"
 
-/* The end of a fill locks the copy against writers while it has this lock, so the tap must take this lock first. */
+/* The end of a fill takes the lock of the ranges and then the copy's lock, so the tap must keep that order. */
 static bool
 lock_if_doubted(const TkStreamedTable *table)
 {
