@@ -18,8 +18,8 @@ metadata = {
   versions = {
     trixie = {
       "18" = {
-        package = "1.6.0-1"
-        sql     = "1.6"
+        package = "1.7.0-1"
+        sql     = "1.7"
       }
     }
   }
