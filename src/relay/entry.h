@@ -91,6 +91,9 @@ typedef struct TkRelayState
 	int64		notes_wanted_us;
 	int64		noted_us;
 	TkAppliedPosition in_kafka;
+	XLogRecPtr	slot_confirmed; /* at the last heartbeat */
+	int64		wal_limit;		/* the bytes that the source lets a slot retain; 0: no limit is known */
+	bool		relies_on_disk; /* in spite of "confirm": "kafka", the slot has passed in_kafka */
 	int64		awaits_standbys_us; /* since when the slot waits for the relay's standbys; 0: it doesn't */
 	bool		is_replaced;	/* the objects at the source belong to another relay */
 } TkRelayState;

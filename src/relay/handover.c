@@ -33,17 +33,53 @@
 	"SELECT name FROM kafka.pipeline p WHERE NOT dropping AND NOT EXISTS (SELECT FROM kafka.checkpoint c " \
 	"WHERE c.pipeline_id = p.pipeline_id AND state = 'committed' AND end_lsn >= $1::pg_lsn) ORDER BY 1"
 
+/* The exporters' queries in doc/ look for "disk now matters". */
+const TkRelayTrouble tk_disk_matters = {
+	.reason = "the relay's disk now matters: the source no longer keeps all that a new relay would need, because the "
+	"slot had reached half of its max_slot_wal_keep_size",
+	.hint = "Keep the relay's disk until the pipelines have caught up."
+};
+
 static char stamp[40];			/* of the notes that the source has */
 static int64 due_us;
 static TkAppliedPosition in_round[2];
 static int64 late_us;
 
+/* kafka.relay.relies_on_disk, which a catalog before version 1.7 lacks */
+static bool can_store_reliance;
+static bool stored_reliance;
+
 void
 tk_begin_handover(void)
 {
+	TkTextRows	stored = tk_relay_query("SELECT (to_jsonb(r) -> 'relies_on_disk')::boolean FROM kafka.relay r",
+										TK_NO_ARGS);
+
+	can_store_reliance = tk_text_at(stored, 0, 0) != NULL;
+	stored_reliance = tk_bool_at(stored, 0, 0);
+	if (stored_reliance)
+		TK_SET_RELAY_STATE(relies_on_disk, true);
 	stamp[0] = '\0';
 	due_us = 0;
 	late_us = tk_deadline_in(LATE_MS);
+}
+
+/*
+ * Lets the state outlast a restart, after which nothing else tells how far a stopped pipeline has got.  If a crash
+ * comes first, the state is missing until the slot is in danger again.  A successor's warning doesn't depend on it.
+ */
+static void
+store_reliance(const TkRelay *relay, bool relies_on_disk)
+{
+	if (can_store_reliance)
+		(void) tk_relay_query("UPDATE kafka.relay SET relies_on_disk = $1::boolean",
+							  TK_ARGS(relies_on_disk ? "true" : "false"));
+	tk_relay_commit();
+	stored_reliance = relies_on_disk;
+	if (relies_on_disk)
+		ereport(LOG, (errmsg("relay \"%s\": %s", relay->name, tk_disk_matters.reason)));
+	else if (relay->confirms_kafka)
+		ereport(LOG, (errmsg("relay \"%s\": the source again keeps each change until Kafka has it", relay->name)));
 }
 
 static const char *
@@ -73,7 +109,7 @@ write_notes(void *arg)
 
 /* The pipelines are looked at first, so that the notes are newer than their checkpoints. */
 static void
-pass_round(const TkRelay *relay)
+pass_round(const TkRelay *relay, bool relies_on_disk)
 {
 	int64		began_us = tk_now_us();
 	int64		cpu_us = tk_cpu_us();
@@ -98,6 +134,9 @@ pass_round(const TkRelay *relay)
 	else if (began_us > late_us && error != NULL)
 		tk_show_held_slot(psprintf("it can't keep its notes for a successor at the source: %s", error->message),
 						  error->hint != NULL ? error->hint : "The relay tries again by itself.");
+	else if (began_us > late_us && relies_on_disk)
+		tk_show_held_slot(psprintf("pipeline \"%s\" is behind", late),
+						  "The view kafka.pipelines says what that pipeline waits for.");
 	else if (began_us > late_us)
 		tk_show_held_slot(psprintf("the source keeps its WAL until pipeline \"%s\" has committed it in Kafka", late),
 						  psprintf("The view kafka.pipelines says what that pipeline waits for. To let the relay's "
@@ -111,6 +150,8 @@ tk_tend_handover(const TkRelay *relay, const TkRelayState *state)
 {
 	TkTextRows	wait = {0};
 
+	if (state->relies_on_disk != stored_reliance)
+		store_reliance(relay, state->relies_on_disk);
 	if (!relay->keeps_notes || !tk_has_source_objects())
 		return;
 	if (relay->adopts)
@@ -124,7 +165,7 @@ tk_tend_handover(const TkRelay *relay, const TkRelayState *state)
 		TK_SET_RELAY_STATE(noted_us, state->notes_wanted_us);
 	}
 	else if (tk_now_us() >= due_us || state->notes_wanted_us > state->noted_us)
-		pass_round(relay);
+		pass_round(relay, state->relies_on_disk);
 }
 
 TkNotesState

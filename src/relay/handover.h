@@ -11,7 +11,10 @@
 #include "relay/entry.h"
 #include "server/catalog/handover.h"
 
-/* For each round of the supervisor, and each of its steps.  A step needs a transaction. */
+/* What kafka.relays says while the relay relies on its disk */
+extern const TkRelayTrouble tk_disk_matters;
+
+/* For each round of the supervisor, and each of its steps.  Both need a transaction. */
 extern void tk_begin_handover(void);
 extern void tk_tend_handover(const TkRelay *relay, const TkRelayState *state);
 

@@ -195,10 +195,10 @@ follow_source(void)
 	int64		look_us = 0;
 	int64		update_us = 0;
 
+	tk_begin_handover();
 	tk_begin_watch(relay);
 	tk_end_earlier_meetings(relay);
 	tk_begin_ranges();
-	tk_begin_handover();
 	end_transaction();
 	MemoryContextSwitchTo(step);
 	for (;;)
@@ -207,9 +207,11 @@ follow_source(void)
 
 		tk_keep_watch();
 		(void) tk_read_relay_state(&state);
-		if (state.messages != seen.messages || state.survey || state.has_demand)
+		if (state.messages != seen.messages || state.survey || state.has_demand ||
+			state.relies_on_disk != seen.relies_on_disk)
 			look_us = Min(look_us, tk_deadline_in(SETTLE_MS));
 		seen.messages = state.messages;
+		seen.relies_on_disk = state.relies_on_disk;
 		if (tk_now_us() < look_us)
 		{
 			tk_relay_nap(Min(TK_TICK_MS, tk_ms_until(look_us) + 1));

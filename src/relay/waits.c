@@ -19,6 +19,7 @@
 
 #include "relay/doubts.h"
 #include "relay/entry.h"
+#include "relay/handover.h"
 #include "relay/waits.h"
 #include "relay/watch.h"
 #include "server/catalog/members.h"
@@ -309,6 +310,12 @@ measure_lag(const TkRelayState *state)
 	return (double) Max(until + state->clock_offset - state->committed_at, 0) / USECS_PER_SEC;
 }
 
+static Datum
+append_text(const char *text, const char *separator, const char *more)
+{
+	return CStringGetTextDatum(psprintf("%s%s%s", text, text[0] != '\0' && more[0] != '\0' ? separator : "", more));
+}
+
 /* SQL: kafka.live_relay() returns record */
 Datum
 tk_live_relay(PG_FUNCTION_ARGS)
@@ -337,14 +344,16 @@ tk_live_relay(PG_FUNCTION_ARGS)
 		tk_relay_query("SELECT FROM kafka.relay_table WHERE doubt IS NOT NULL LIMIT 1", TK_NO_ARGS).nrows > 0)
 		memset(&state.trouble, 0, sizeof(state.trouble));
 	values[0] = CStringGetTextDatum(state.trouble.state[0] != '\0' ? state.trouble.state : "running");
-	values[1] = CStringGetTextDatum(state.trouble.reason);
-	values[2] = CStringGetTextDatum(state.trouble.hint);
+
+	/* An alert goes by this reason, so no other trouble may hide it. */
+	values[1] = append_text(state.trouble.reason, "; ", state.relies_on_disk ? tk_disk_matters.reason : "");
+	values[2] = append_text(state.trouble.hint, " ", state.relies_on_disk ? tk_disk_matters.hint : "");
 	values[3] = Float8GetDatum(measure_lag(&state));
 	values[4] = Int64GetDatum(state.retained_wal);
 	values[5] = Int64GetDatum(state.wal_until_lost);
 	nulls[0] = false;
-	nulls[1] = state.trouble.reason[0] == '\0';
-	nulls[2] = state.trouble.hint[0] == '\0';
+	nulls[1] = state.trouble.reason[0] == '\0' && !state.relies_on_disk;
+	nulls[2] = state.trouble.hint[0] == '\0' && !state.relies_on_disk;
 	nulls[3] = state.applied_at == 0;
 	nulls[4] = !state.has_contact || state.retained_wal == -1;
 	nulls[5] = !state.has_contact || state.wal_until_lost == -1;

@@ -56,7 +56,9 @@
 	"current_setting('event_triggers', true) = 'off', standby.*, " \
 	"EXISTS (SELECT FROM pg_stat_get_activity(coalesce(s.active_pid, 0)) WHERE backend_start IS NOT NULL " \
 	"AND coalesce(wait_event_type, '') NOT IN ('Client', 'Activity')), " \
-	"EXISTS (SELECT FROM kafka_relay_NAME.heartbeat WHERE relay <> $1) " \
+	"EXISTS (SELECT FROM kafka_relay_NAME.heartbeat WHERE relay <> $1), s.confirmed_flush_lsn, " \
+	"CASE WHEN s.safe_wal_size IS NULL THEN 0 ELSE greatest(1, pg_size_bytes(current_setting('wal_keep_size')), " \
+	"pg_size_bytes(current_setting('max_slot_wal_keep_size'))) END " \
 	"FROM (SELECT count(*), min(evtname) FILTER (WHERE evtenabled <> 'A') FROM pg_event_trigger " \
 	"WHERE evtname IN ('kafka_relay_NAME_ddl', 'kafka_relay_NAME_sql')) t (present, disabled) " \
 	"LEFT JOIN pg_replication_slots s ON s.slot_name = 'kafka_relay_NAME' AND s.database = current_database() " \
@@ -66,7 +68,8 @@
 enum
 {
 	NUMBER, CLOCK, POSITION, HAS_SLOT, SLOT_USER, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS, MAY_BE_SYNC,
-	HAS_TRIGGERS, DISABLED_TRIGGER, ARE_TRIGGERS_OFF, AWAITED_STANDBY, IS_STANDBY_ACTIVE, SENDER_WORKS, IS_REPLACED
+	HAS_TRIGGERS, DISABLED_TRIGGER, ARE_TRIGGERS_OFF, AWAITED_STANDBY, IS_STANDBY_ACTIVE, SENDER_WORKS, IS_REPLACED,
+	CONFIRMED, WAL_LIMIT
 };
 
 TkSource   *tk_control = NULL;
@@ -362,6 +365,8 @@ tk_send_heartbeat(void)
 	entry->state.clock_offset = offset;
 	entry->state.retained_wal = tk_int_at(answer, 0, RETAINED_WAL);
 	entry->state.wal_until_lost = tk_int_at(answer, 0, WAL_UNTIL_LOST);
+	entry->state.slot_confirmed = tk_parse_lsn(tk_text_at(answer, 0, CONFIRMED));
+	entry->state.wal_limit = tk_int_at(answer, 0, WAL_LIMIT);
 	if (is_intact && !state.survey && state.asked != state.answered)
 	{
 		entry->state.answered = state.asked;

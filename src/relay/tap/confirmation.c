@@ -2,6 +2,11 @@
  * confirmation.c
  *	  Keeps the source's slot before what the relay's standbys lack, and with "confirm": "kafka" before what Kafka
  *	  lacks.
+ *
+ * A slot that the source invalidates loses changes for certain, and the relay's disk only if it is lost too.  So above
+ * half of the source's max_slot_wal_keep_size the relay confirms what its disk has: it "relies on its disk".  The other
+ * half is for the time that the source takes to release the WAL, because restart_lsn follows a confirmation only at the
+ * next record of running transactions.  A successor sees the gap, because the slot has passed the progress record.
  */
 #include "postgres.h"
 
@@ -61,6 +66,44 @@ limit_to_standbys(XLogRecPtr durable, int standbys)
 	return reached;
 }
 
+/*
+ * Is the slot above half of its limit, and would it help to confirm the WAL from "confirmed" to "durable"?  An open
+ * transaction at the source retains WAL however much is confirmed.  So those bytes must also be a quarter of what the
+ * limit has left, which is much more than pipelines lack while they keep up.
+ */
+static bool
+endangers_slot(const TkRelayState *state, XLogRecPtr confirmed, XLogRecPtr durable)
+{
+	int64		held = (int64) (durable - Max(confirmed, state->slot_confirmed));
+	int64		retained = Max(state->retained_wal, held);
+
+	return state->wal_limit > 0 && held > 0 && retained > state->wal_limit / 2 &&
+		held > (state->wal_limit - retained) / 4;
+}
+
+/*
+ * Kafka is always some seconds behind the disk, so it would never reach a slot that follows the disk.  The slot
+ * therefore waits as soon as Kafka's position moves again.  in_kafka is Invalid while that position isn't known.
+ */
+static XLogRecPtr
+limit_to_kafka(const TkRelayState *state, XLogRecPtr confirmed, XLogRecPtr durable, XLogRecPtr in_kafka)
+{
+	static XLogRecPtr stalled_at = InvalidXLogRecPtr;
+
+	if (endangers_slot(state, Max(confirmed, in_kafka), durable))
+	{
+		stalled_at = in_kafka;
+		if (!state->relies_on_disk)
+			TK_SET_RELAY_STATE(relies_on_disk, true);
+		return durable;
+	}
+	if (state->relies_on_disk && !XLogRecPtrIsInvalid(in_kafka) && in_kafka >= confirmed)
+		TK_SET_RELAY_STATE(relies_on_disk, false);
+	else if (state->relies_on_disk && in_kafka <= stalled_at)
+		return durable;
+	return Min(durable, in_kafka);
+}
+
 /* The source's positions can go back between two workers, so one from before this worker's start doesn't count. */
 XLogRecPtr
 tk_find_confirmable(XLogRecPtr durable)
@@ -79,7 +122,10 @@ tk_find_confirmable(XLogRecPtr durable)
 		tk_raise_replaced(tk_tapped_relay);
 	durable = limit_to_standbys(durable, read_options(&confirms_kafka));
 	if (confirms_kafka)
-		durable = state.in_kafka.own > started_at ? Min(durable, state.in_kafka.at_source) : InvalidXLogRecPtr;
+		durable = limit_to_kafka(&state, confirmed, durable,
+								 state.in_kafka.own > started_at ? state.in_kafka.at_source : InvalidXLogRecPtr);
+	else if (state.relies_on_disk)
+		TK_SET_RELAY_STATE(relies_on_disk, false);
 	confirmed = Max(confirmed, durable);
 	return confirmed;
 }
