@@ -350,6 +350,15 @@ metrics:
     values:
       - source_wal_until_slot_lost_bytes
     query_ref: transactional_kafka_relay
+  - metric_name: transactional_kafka_relay_relies_on_disk
+    type: gauge
+    help: 1 while the source has released changes that a new relay would need, although confirm is kafka
+    key_labels:
+      - datname
+      - relay
+    values:
+      - relies_on_disk
+    query_ref: transactional_kafka_relay
   - metric_name: transactional_kafka_relay_state_info
     type: gauge
     help: Always 1; the label says in which state the relay is
@@ -453,11 +462,13 @@ queries:
       GROUP BY 1, 2, 3
   - query_name: transactional_kafka_relay
     query: |
-      SELECT current_database() AS datname, r.*
+      SELECT current_database() AS datname, relay, lag_seconds, source_retained_wal_bytes,
+        source_wal_until_slot_lost_bytes,
+        coalesce(reason LIKE '%disk now matters%', false)::integer AS relies_on_disk
       FROM (SELECT query_to_xml('TABLE kafka.relays', false, false, '')
           WHERE to_regclass('kafka.relays') IS NOT NULL) v (doc),
         xmltable('/table/row' PASSING v.doc COLUMNS relay text, lag_seconds double precision,
-          source_retained_wal_bytes bigint, source_wal_until_slot_lost_bytes bigint) r
+          source_retained_wal_bytes bigint, source_wal_until_slot_lost_bytes bigint, reason text) r
   - query_name: transactional_kafka_relay_state
     query: |
       SELECT current_database() AS datname, r.*, 1 AS info

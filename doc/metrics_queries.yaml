@@ -229,11 +229,13 @@ transactional_kafka_open:
 # queries read it by query_to_xml(), and have no rows there instead of an error.
 transactional_kafka_relay:
   query: |
-    SELECT current_database() AS datname, r.*
+    SELECT current_database() AS datname, relay, lag_seconds, source_retained_wal_bytes,
+      source_wal_until_slot_lost_bytes,
+      coalesce(reason LIKE '%disk now matters%', false)::integer AS relies_on_disk
     FROM (SELECT query_to_xml('TABLE kafka.relays', false, false, '')
         WHERE to_regclass('kafka.relays') IS NOT NULL) v (doc),
       xmltable('/table/row' PASSING v.doc COLUMNS relay text, lag_seconds double precision,
-        source_retained_wal_bytes bigint, source_wal_until_slot_lost_bytes bigint) r
+        source_retained_wal_bytes bigint, source_wal_until_slot_lost_bytes bigint, reason text) r
   metrics:
     - datname:
         usage: LABEL
@@ -250,6 +252,9 @@ transactional_kafka_relay:
     - source_wal_until_slot_lost_bytes:
         usage: GAUGE
         description: WAL that the source can still write before the slot may be lost; none without a limit
+    - relies_on_disk:
+        usage: GAUGE
+        description: 1 while the source has released changes that a new relay would need, although confirm is kafka
 
 transactional_kafka_relay_state:
   query: |

@@ -54,6 +54,13 @@ is(join('|', grep { index($sources, s/^ | $//gr) < 0 } @quoted), '', 'the messag
 my %summaries = read_file('doc/metrics_alerts.yaml') =~ s/\{\{.*?\}\}/…/gr =~ /- alert: (\w+).*?summary: (\N*)/gs;
 is_deeply({ read_file('doc/runbook.md') =~ /^\| `(Kafka\w+)` \| (.*?) \|/mg }, \%summaries, 'it has all alerts');
 
+my %sections =
+  read_file('doc/metrics_alerts.yaml') =~ m{- alert: (\w+)(?:(?!- alert:).)*?runbook: doc/runbook.md#(\S+)}gs;
+is(join(' ', grep { !has_anchor('doc/runbook.md', $sections{$_} // '') } sort keys %summaries), '',
+	'each alert names a section of the runbook that exists');
+is_deeply({ read_file('doc/runbook.md') =~ /^\| `(Kafka\w+)` \| .*? \| \[.*?\]\(#(.*?)\)/mg }, \%sections,
+	"the runbook's table of alerts links to the same sections");
+
 foreach my $layer (map { s{^src/}{}r } grep { -d } glob 'src/* src/*/*')
 {
 	my $map = read_file('src/' . ($layer =~ s{/.*}{}r) . '/README');

@@ -108,11 +108,11 @@ subtest "the relay's queries" => sub {
 	my %queries = map { $_->{name} => $_->{query} } exporter_queries();
 	my $numbers = <<"SQL";
 SELECT datname, relay, lag_seconds BETWEEN 0 AND 300, source_retained_wal_bytes BETWEEN 1 AND 1e9,
-	source_wal_until_slot_lost_bytes > 9e9
+	source_wal_until_slot_lost_bytes > 9e9, relies_on_disk
 FROM ($queries{transactional_kafka_relay}) q
 SQL
 
-	is(as_exporter($node, $numbers), 'postgres|metered|t|t|t', 'its lag and the WAL of its source');
+	is(as_exporter($node, $numbers), 'postgres|metered|t|t|t|0', 'its lag and the WAL of its source');
 	is(as_exporter($node, $queries{transactional_kafka_relay_state}), 'postgres|metered|running|1', 'its state');
 	is(as_exporter($node, $queries{$_}, database => 'other'), '', "$_ has no row without a relay")
 	  foreach grep { /_relay/ } sort keys %queries;

@@ -236,7 +236,7 @@ subtest 'the alerts' => sub {
 	}
 
 	query($node, 'ALTER SUBSCRIPTION kafka_relay_watched DISABLE');
-	foreach my $alert (grep { $_->{alert} =~ /^KafkaRelay(?!Incomplete)/ } alerts())
+	foreach my $alert (grep { $_->{alert} =~ /^KafkaRelay(?!Incomplete|Down|ReliesOnDisk)/ } alerts())
 	{
 		my $expr = $alert->{expr} =~ s/> (300|10e9)$/> 0/r =~ s{/ 4$}{* 1e9}r;
 		my $found = wait_until { (ask($expr))[0] } "$alert->{alert} to find the relay";
@@ -246,8 +246,22 @@ subtest 'the alerts' => sub {
 
 	my ($absent) = map { $_->{expr} } grep { $_->{alert} eq 'KafkaPipelinesNotMonitored' } alerts();
 	is(scalar(ask($absent)), 0, 'there are metrics');
+
+	my $down = sub {
+		my ($rule) = grep { $_->{name} eq 'KafkaRelayDown' } rules();
+		return join ' ', map { "@{ $_->{labels} }{qw(relay instance severity)} $_->{annotations}{runbook}" }
+		  grep { $_->{labels}{job} eq 'postgres_exporter' } @{ $rule->{alerts} };
+	};
+	my $dead = "watched $address{postgres_exporter} critical doc/runbook.md#a-relay-is-down";
+	is($down->(), '', 'a relay that answers is not down');
+	$node->stop;
+	is((wait_until { $down->() } 'a dead server to be noticed'), $dead, 'a dead relay beside a live exporter raises an alert');
+	$node->start;
+	wait_until { !$down->() } 'the end of that alert';
+
 	(delete $run{$_})->kill_kill foreach @exporters;
 	wait_until { scalar ask($absent) } 'a missing exporter to be noticed';
+	is((wait_until { $down->() } 'a dead target to be noticed'), $dead, 'a relay without its exporter raises an alert');
 };
 
 (delete $run{prometheus})->kill_kill;

@@ -29,6 +29,9 @@ tests:
       - series: transactional_kafka_relay_source_wal_until_slot_lost_bytes{datname="app", relay="shop", instance="db1"}
         values: 1e11x60
     alert_rule_test: &silent
+      - { eval_time: 30m, alertname: KafkaRelayDown }
+      - { eval_time: 30m, alertname: KafkaServerDown }
+      - { eval_time: 30m, alertname: KafkaRelayReliesOnDisk }
       - { eval_time: 30m, alertname: KafkaRelayBehind }
       - { eval_time: 30m, alertname: KafkaRelayStopped }
       - { eval_time: 30m, alertname: KafkaRelayIncomplete }
@@ -57,6 +60,7 @@ tests:
           - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1 }
             exp_annotations:
               summary: Consumers of pipeline shop may be blocked
+              runbook: doc/runbook.md#consumers-receive-nothing
               description: >-
                 The pipeline runs, but Kafka or the schema registry is down, or another producer's transaction stays
                 open. On db1, SELECT reason, hint FROM kafka.metrics WHERE pipeline = 'shop' says which, and what to do.
@@ -74,6 +78,7 @@ tests:
           - exp_labels: { severity: critical, datname: app, pipeline: shop, instance: db1, tables: public.t }
             exp_annotations:
               summary: Pipeline shop leaves out changes of public.t
+              runbook: doc/runbook.md#a-table-has-a-warning
               description: >-
                 In database app of db1, SELECT * FROM kafka.warnings WHERE pipeline = 'shop' says why, and what to do.
 
@@ -109,6 +114,7 @@ tests:
           - exp_labels: { severity: critical, datname: app, pipeline: shop, instance: db1 }
             exp_annotations:
               summary: Pipeline shop is 7m 0s behind
+              runbook: doc/runbook.md#states
               description: >-
                 Kafka lacks transactions that have committed in database app of db1.
                 SELECT state, reason, hint FROM kafka.metrics WHERE pipeline = 'shop' says why, and what to do.
@@ -119,6 +125,7 @@ tests:
           - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1, state: retrying }
             exp_annotations:
               summary: Pipeline shop keeps failing
+              runbook: doc/runbook.md#the-state-is-retrying
               description: >-
                 It tries again by itself. On db1, SELECT reason, hint FROM kafka.metrics
                 WHERE pipeline = 'shop' says why it fails, and what to do.
@@ -129,6 +136,7 @@ tests:
           - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1 }
             exp_annotations:
               summary: The slot of pipeline shop keeps 11.18GiB of WAL
+              runbook: doc/runbook.md#pg_wal-is-filling
               description: >-
                 When the disk of db1 is full, PostgreSQL stops. SELECT state, reason, hint FROM kafka.metrics
                 WHERE pipeline = 'shop' names the cause, and says what to do.
@@ -139,6 +147,7 @@ tests:
           - exp_labels: { severity: critical, datname: app, pipeline: shop, instance: db1 }
             exp_annotations:
               summary: Pipeline shop loses its slot after another 8.382GiB of WAL
+              runbook: doc/runbook.md#pg_wal-is-filling
               description: >-
                 Kafka will then lack the transactions in this WAL. Raise max_slot_wal_keep_size on db1 and
                 SELECT pg_reload_conf(), if the disk has room. Then correct what SELECT state, reason, hint
@@ -162,10 +171,11 @@ tests:
           - exp_labels: { severity: critical, datname: app, pipeline: shop, instance: db1, state: failed }
             exp_annotations:
               summary: Pipeline shop has stopped as failed
+              runbook: doc/runbook.md#states
               description: >-
                 It doesn't start again by itself, and Kafka gets none of its changes. In database
                 app of db1, SELECT reason, hint FROM kafka.pipelines WHERE
-                pipeline = 'shop' says what to do. doc/runbook.md has the remedy for each state.
+                pipeline = 'shop' says what to do.
       - { eval_time: 5m, alertname: KafkaPipelineDeadLetters }
       - eval_time: 10m
         alertname: KafkaPipelineDeadLetters
@@ -173,6 +183,7 @@ tests:
           - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1 }
             exp_annotations:
               summary: Pipeline shop could not send some records
+              runbook: doc/runbook.md#a-record-cant-be-sent
               description: >-
                 The topic shop.dead_letter describes them. In database app of
                 db1, SELECT * FROM kafka.skipped WHERE pipeline = 'shop' lists those that Kafka
@@ -191,6 +202,7 @@ tests:
           - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1 }
             exp_annotations:
               summary: A topic of pipeline shop may differ from its table
+              runbook: doc/runbook.md#a-table-has-a-warning
               description: >-
                 In database app of db1, SELECT * FROM kafka.warnings WHERE
                 pipeline = 'shop' says why, and what to do.
@@ -207,6 +219,7 @@ tests:
           - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1 }
             exp_annotations:
               summary: kafka.verify() has found 3 differences in the topics of pipeline shop
+              runbook: doc/runbook.md#a-row-is-missing
               description: >-
                 In database app of db1, SELECT * FROM kafka.verifications WHERE
                 pipeline = 'shop' shows them. CALL kafka.repair('shop') sends the rows that are missing or differ.
@@ -227,6 +240,7 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: Prometheus has no metrics of transactional_kafka
+              runbook: doc/runbook.md#metrics-are-missing
               description: >-
                 Look at the exporter's log. Its role needs pg_monitor, its database needs the extension, and
                 shared_preload_libraries must contain transactional_kafka. A server without any pipeline has no metrics either.
@@ -237,6 +251,7 @@ tests:
           - exp_labels: { severity: warning, datname: app, instance: db2, problem: hot_standby_feedback is off, hint: Set it. }
             exp_annotations:
               summary: After a failover of db2 pipelines may stop
+              runbook: doc/runbook.md#a-failover-is-unsafe
               description: >-
                 hot_standby_feedback is off. Set it. SELECT * FROM kafka.check_failover() shows this too, and doc/servers.md explains
                 the settings.
@@ -260,6 +275,7 @@ tests:
           - exp_labels: { severity: warning, datname: app, instance: db1, problem: no standby is connected }
             exp_annotations:
               summary: After a failover of db1 pipelines may stop
+              runbook: doc/runbook.md#a-failover-is-unsafe
               description: >-
                 no standby is connected.  SELECT * FROM kafka.check_failover() shows this too, and doc/servers.md
                 explains the settings.
@@ -285,6 +301,7 @@ tests:
           - exp_labels: { severity: critical, datname: app, relay: shop, instance: db1 }
             exp_annotations:
               summary: Relay shop is 7m 0s behind its source
+              runbook: doc/runbook.md#a-relay-is-behind
               description: >-
                 Kafka lacks transactions that have committed at the source. In database app of db1, SELECT state,
                 reason, hint FROM kafka.relays says why, and what to do.
@@ -294,6 +311,7 @@ tests:
           - exp_labels: { severity: warning, datname: app, relay: shop, instance: db1, state: incomplete }
             exp_annotations:
               summary: Relay shop lacks a table or an event trigger
+              runbook: doc/runbook.md#states-of-a-copy
               description: >-
                 In database app of db1, SELECT reason, hint FROM kafka.relays says which, and what to do.
       - eval_time: 6m
@@ -302,6 +320,7 @@ tests:
           - exp_labels: { severity: warning, datname: app, relay: shop, instance: db1 }
             exp_annotations:
               summary: The source of relay shop keeps 20GiB of WAL
+              runbook: doc/runbook.md#a-relay-is-behind
               description: >-
                 When its disk is full, the source stops. In database app of db1, SELECT state, reason, hint FROM
                 kafka.relays shows what holds the relay up. If it is running, look for a long transaction at the source.
@@ -311,6 +330,7 @@ tests:
           - exp_labels: { severity: critical, datname: app, relay: shop, instance: db1 }
             exp_annotations:
               summary: Relay shop loses its slot after another 1GiB of WAL
+              runbook: doc/runbook.md#a-relay-is-behind
               description: >-
                 Kafka will then lack the transactions in this WAL. Raise max_slot_wal_keep_size at the source, if its
                 disk has room. Then correct what SELECT state, reason, hint FROM kafka.relays shows in database app of
@@ -322,6 +342,122 @@ tests:
           - exp_labels: { severity: critical, datname: app, relay: shop, instance: db1, state: slot_lost }
             exp_annotations:
               summary: Relay shop gets no changes, and its state is slot_lost
+              runbook: doc/runbook.md#states-of-a-relay
               description: >-
                 It doesn't start again by itself. In database app of db1, SELECT reason, hint FROM kafka.relays says
                 what to do.
+
+  # After 5 minutes the host "dead" is down, while a relay of the same name runs on "alive". On "exported" only the
+  # exporter still runs. The pod "gone" is no longer scraped, and only its standby is left. The pod "old" is replaced by
+  # "new". On "changing" the relay changes its state, and restarts. "stranger" never had a relay.
+  - interval: 1m
+    input_series:
+      - series: up{job="hosts", instance="dead"}
+        values: 1x4 0x200
+      - series: transactional_kafka_relay_state_info{job="hosts", instance="dead", datname="app", relay="shop", state="running"}
+        values: 1x4 stale
+      - series: transactional_kafka_pipeline_info{job="hosts", instance="dead", pipeline="shop"}
+        values: 1x4 stale
+      - series: up{job="hosts", instance="alive"}
+        values: 1x205
+      - series: transactional_kafka_relay_state_info{job="hosts", instance="alive", datname="app", relay="shop", state="running"}
+        values: 1x205
+      - series: up{job="hosts", instance="exported"}
+        values: 1x205
+      - series: transactional_kafka_relay_state_info{job="hosts", instance="exported", datname="app", relay="crm", state="running"}
+        values: 1x4 stale
+      - series: up{job="pods", instance="gone"}
+        values: 1x4 stale
+      - series: transactional_kafka_relay_state_info{job="pods", instance="gone", datname="app", relay="shop", state="running"}
+        values: 1x4 stale
+      - series: transactional_kafka_relay_state_info{job="pods", instance="spare", datname="app", relay="shop", state="standby"}
+        values: 1x205
+      - series: up{job="pods", instance="old"}
+        values: 1x4 stale
+      - series: transactional_kafka_relay_state_info{job="pods", instance="old", datname="app", relay="crm", state="running"}
+        values: 1x4 stale
+      - series: transactional_kafka_relay_state_info{job="pods", instance="new", datname="app", relay="crm", state="running"}
+        values: _x6 1x200
+      - series: up{job="hosts", instance="changing"}
+        values: 1x205
+      - series: transactional_kafka_relay_state_info{job="hosts", instance="changing", datname="app", relay="blog", state="copying"}
+        values: 1x4 stale
+      - series: transactional_kafka_relay_state_info{job="hosts", instance="changing", datname="app", relay="blog", state="running"}
+        values: _x6 1x200
+      - series: up{job="hosts", instance="stranger"}
+        values: 0x205
+    alert_rule_test:
+      - { eval_time: 6m, alertname: KafkaRelayDown }
+      - eval_time: 7m
+        alertname: KafkaRelayDown
+        exp_alerts: &down
+          - exp_labels: { severity: critical, job: hosts, instance: dead, datname: app, relay: shop }
+            exp_annotations:
+              summary: Relay shop on dead is down
+              runbook: doc/runbook.md#a-relay-is-down
+              description: >-
+                Prometheus gets no metrics of this relay. While it is down, Kafka gets no changes, and the source keeps
+                all WAL until its disk is full or the slot is lost. At the source, SELECT * FROM pg_replication_slots
+                WHERE slot_name = 'kafka_relay_shop' shows whether the relay is active.
+          - exp_labels: { severity: critical, job: hosts, instance: exported, datname: app, relay: crm }
+            exp_annotations:
+              summary: Relay crm on exported is down
+              runbook: doc/runbook.md#a-relay-is-down
+              description: >-
+                Prometheus gets no metrics of this relay. While it is down, Kafka gets no changes, and the source keeps
+                all WAL until its disk is full or the slot is lost. At the source, SELECT * FROM pg_replication_slots
+                WHERE slot_name = 'kafka_relay_crm' shows whether the relay is active.
+          - exp_labels: { severity: critical, job: pods, instance: gone, datname: app, relay: shop }
+            exp_annotations:
+              summary: Relay shop on gone is down
+              runbook: doc/runbook.md#a-relay-is-down
+              description: >-
+                Prometheus gets no metrics of this relay. While it is down, Kafka gets no changes, and the source keeps
+                all WAL until its disk is full or the slot is lost. At the source, SELECT * FROM pg_replication_slots
+                WHERE slot_name = 'kafka_relay_shop' shows whether the relay is active.
+      - { eval_time: 3h, alertname: KafkaRelayDown, exp_alerts: *down }
+      - { eval_time: 3h, alertname: KafkaServerDown }
+
+  # After 5 minutes db1 is down, and db2 drops its last pipeline.
+  - interval: 1m
+    input_series:
+      - series: up{job="hosts", instance="db1"}
+        values: 1x4 0x20
+      - series: transactional_kafka_pipeline_info{job="hosts", instance="db1", pipeline="shop"}
+        values: 1x4 stale
+      - series: transactional_kafka_standby_known{job="hosts", instance="db1"}
+        values: 0x4 stale
+      - series: up{job="hosts", instance="db2"}
+        values: 1x25
+      - series: transactional_kafka_pipeline_info{job="hosts", instance="db2", pipeline="shop"}
+        values: 1x4 stale
+      - series: transactional_kafka_standby_known{job="hosts", instance="db2"}
+        values: 0x25
+    alert_rule_test:
+      - { eval_time: 9m, alertname: KafkaServerDown }
+      - eval_time: 10m
+        alertname: KafkaServerDown
+        exp_alerts:
+          - exp_labels: { severity: warning, job: hosts, instance: db1 }
+            exp_annotations:
+              summary: Prometheus gets no metrics of the pipelines on db1
+              runbook: doc/runbook.md#metrics-are-missing
+              description: The server or its exporter is down, so the other alerts are silent for this server.
+
+  # A relay relies on its disk for a moment, and later for good.
+  - interval: 1m
+    input_series:
+      - series: transactional_kafka_relay_relies_on_disk{datname="app", relay="shop", instance="db1"}
+        values: 0 1 0 1x10
+    alert_rule_test:
+      - { eval_time: 3m, alertname: KafkaRelayReliesOnDisk }
+      - eval_time: 4m
+        alertname: KafkaRelayReliesOnDisk
+        exp_alerts:
+          - exp_labels: { severity: warning, datname: app, relay: shop, instance: db1 }
+            exp_annotations:
+              summary: A loss of the disk of relay shop would now lose changes
+              runbook: doc/runbook.md#the-relays-disk-matters
+              description: >-
+                To keep its slot within max_slot_wal_keep_size, the relay has let the source release changes that Kafka
+                lacks. In database app of db1, SELECT reason, hint FROM kafka.relays says what holds them up.
