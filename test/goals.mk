@@ -71,8 +71,8 @@
 ## Generated files
 ##   make schema             writes the relay's functions into the newest update script, and doc/schema.txt anew, which
 ##                           shows the SQL objects of a new installation
-##   make stored-records     writes test/upgrade/records anew, with the binaries of 1.1 to 1.3 and 1.5; VERSIONS=1.3
-##                           chooses some
+##   make stored-records     writes test/upgrade/records anew, with the binaries of 1.1 to 1.3, 1.5 and 1.6;
+##                           VERSIONS=1.3 chooses some
 ##   make times              keeps the times of the last run in test/times, by which the TAP files are ordered
 
 # These stand on their own, without PGXS: check and demo work before PostgreSQL is installed, and PGXS has a "check"

@@ -351,6 +351,35 @@ sub continue_state_of_1_5
 	return;
 }
 
+# Fills kafka.column_event. released_relay.pl has the other tables that are new in 1.6.
+sub leave_state_of_1_6
+{
+	my ($node, $tag) = @_;
+
+	query($node, 'CREATE TABLE revealed (id int PRIMARY KEY, email text, city text)');
+	create_pipeline($node, "${tag}_revealed", tables => ['revealed'],
+		options => { column_rules => [ { pattern => '.*\.(email|city)', mask => 'omit' } ] });
+	query($node, <<"SQL");
+SET client_min_messages = error;
+CALL kafka.pause('${tag}_revealed');
+SELECT kafka.alter_pipeline('${tag}_revealed', '{"column_rules": null}');
+SQL
+	is(query($node, q(SELECT count(*) FROM kafka.column_event WHERE "table" = 'revealed'::regclass)),
+		2, 'kafka.column_event has the columns that have lost their rule');
+	return;
+}
+
+sub continue_state_of_1_6
+{
+	my ($node, $tag) = @_;
+
+	query($node, qq(SELECT kafka.set_table('${tag}_revealed', 'revealed', '{"mask": {"email": "omit"}}')));
+	like(query($node, "SELECT reason FROM kafka.warnings WHERE pipeline = '${tag}_revealed' AND kind = 'rule_lost'"),
+		qr/in clear: "city"$/, 'the warning rule_lost lasts for the column on which nothing has decided');
+	query($node, "CALL kafka.drop_pipeline('${tag}_revealed')");
+	return;
+}
+
 # $way: "stop" is an orderly shutdown. After "crash" the new library recovers with the old catalog, and after "late" only
 # when the catalog has been updated.
 sub update_from
@@ -379,6 +408,7 @@ sub update_from
 	leave_state_of_1_3($node, $tag) if $version ge '1.3';
 	my $forgetful = $version ge '1.4' && leave_state_of_1_4($node, $tag);
 	leave_state_of_1_5($node, $tag) if $version ge '1.5';
+	leave_state_of_1_6($node, $tag) if $version ge '1.6';
 	if ($version ne '1.0')
 	{
 		query($node, "CREATE TABLE $copied (id int PRIMARY KEY, pad text) WITH (fillfactor = 10); "
@@ -426,6 +456,7 @@ sub update_from
 	continue_state_of_1_3($node, $tag) if $version ge '1.3';
 	continue_state_of_1_4($node, $tag, $forgetful) if $version ge '1.4';
 	continue_state_of_1_5($node, $tag) if $version ge '1.5';
+	continue_state_of_1_6($node, $tag) if $version ge '1.6';
 	query($node, "SELECT kafka.produce('$tag', '3', pipeline => '$backlog')");
 	send_more($node, $backlog_rows + 2, @pipelines);
 	$node->restart;

@@ -1,4 +1,4 @@
-# Updates relays that the binaries of 1.4 and 1.5 have made. Before and after ALTER EXTENSION UPDATE nothing is lost,
+# Updates relays that the binaries of 1.4 to 1.6 have made. Before and after ALTER EXTENSION UPDATE nothing is lost,
 # repeated, compared or copied again. "make updates" and "test/releases relay" build those binaries and run this file.
 use strict;
 use warnings;
@@ -9,6 +9,7 @@ use File::Basename qw(dirname);
 use IPC::Run ();
 use JSON::PP ();
 use ManagedSource;
+use Pace qw(set_read_rate);
 use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
 use Test::More;
 use TransactionalKafka;
@@ -249,19 +250,28 @@ sub prepare_own_role
 	return "CALL kafka.create_relay('$name', " . quote(address_of($source) . ' user=relay') . ')';
 }
 
-subtest 'a relay of 1.5 with a role of its own' => sub {
-	start_servers('updated_role', '1.5');
-	update_running_relay(
-		sub { query($relay, prepare_own_role()); create_pipeline($relay, $name, options => $_[0]) },
-		sub {
-			query($relay, $update);
-			my $hint = relay_becomes($relay, qr/^running\|.*needs the administrator/, 'the relay asks for the script');
-			migrate('old_source');
-			await_progress();
-			run_script_hint($relay, $source, $hint);
-			relay_becomes($relay, qr/^running\|\|/, '... until that has run');
-		});
-};
+sub run_awaited_script
+{
+	my ($meanwhile) = @_;
+	my $hint = relay_becomes($relay, qr/^running\|.*needs the administrator/, 'the relay asks for the script');
+
+	$meanwhile->();
+	run_script_hint($relay, $source, $hint);
+	return relay_becomes($relay, qr/^running\|\|/, 'the script ends that request');
+}
+
+foreach my $released (qw(1.5 1.6))
+{
+	subtest "a relay of $released with a role of its own" => sub {
+		start_servers('updated_role_' . $released =~ tr/./_/r, $released);
+		update_running_relay(
+			sub { query($relay, prepare_own_role()); create_pipeline($relay, $name, options => $_[0]) },
+			sub {
+				query($relay, $update);
+				run_awaited_script(sub { migrate('old_source'); await_progress() });
+			});
+	};
+}
 
 subtest 'a lost relay of 1.5' => sub {
 	start_servers('updated_lost', '1.5');
@@ -286,6 +296,94 @@ subtest 'a lost relay of 1.5' => sub {
 	is(scalar(my @events = consume("$name.events")), $before + 1, "the slot's event is sent, and no older one");
 	is(query($relay, q(SELECT kind FROM kafka.warnings WHERE "table" = 'outbox'::regclass)), 'skipped',
 		'the outbox has a warning');
+	$_->stop foreach $relay, $source;
+};
+
+# A relay of 1.6 is lost while its slot has changes that Kafka has, and others that it lacks. Only its notes tell that
+# "number" is hidden. "$adopt" gets the call that adopts the slot, and leaves the successor in $relay.
+sub replace_lost_relay
+{
+	my ($create, $adopt) = @_;
+	my %options = (include => '.*', topic_partitions => 1, column_rules => [ { pattern => '.*\.card', mask => 'omit' } ],
+		tables => { outbox => { route => 'outbox', outbox => { topic => "$name.events" } } });
+
+	$create =~ s/\)$/, options => '{"store": "public.counter", "confirm": "kafka", "adopt": true}')/;
+	$source->safe_psql('postgres', $application);
+	query($relay, $create);
+	create_pipeline($relay, $name,          options => \%options);
+	create_pipeline($relay, "${name}_idle", tables  => ['idle']);
+	catch_up($relay);
+	query($source, 'ALTER TABLE ledger RENAME card TO number');
+	work();
+	catch_up($relay);
+	my $position = query($source, 'SELECT pg_current_wal_lsn()');
+	wait_until { query($source, "SELECT bool_and(confirmed_flush_lsn >= '$position') FROM pg_replication_slots") eq 't' }
+	'the slot to pass the migration';
+	query($relay, "CALL kafka.pause('${name}_idle')");
+	consume_until("$name.events", work(), settle => 0);
+	query($relay, "CALL kafka.pause('$name')");
+	my $unsent = work();
+	wait_until { query($relay, 'SELECT n FROM counter') == $unsent } 'the change that only the relay gets';
+	is_still_old();
+	lose_relay($relay, $source);
+	work();
+
+	$adopt->($create);
+	create_pipeline($relay, $name, options => \%options, settle => 0);
+	create_pipeline($relay, "${name}_idle", tables => ['idle'], settle => 0);
+	my $count = work();
+	catch_up($relay);
+	is_deeply([ map { [ @{ value($_) }{qw(op after)} ] } consume("$name.public.ledger") ],
+		[ map { expect_ledger_row($_) } 1 .. $count ], 'each insert has come once, without the hidden column');
+	is_deeply([ values_of('after.n', consume("$name.public.counter")) ], [ 0 .. $count ], 'each update has come once');
+	is_deeply([ map { $_->{payload} } consume("$name.events") ], [ 1 .. $count ], 'each event has come once');
+	is_deeply([ map { list_changes("$_.public.idle") } $name, "${name}_idle" ], [ ('{"id":1} r null {"id":1}') x 2 ],
+		'no snapshot is repeated');
+	is(query($relay, 'SELECT "table", kind FROM kafka.warnings'), 'ledger|kept_hidden', 'only the mask has a warning');
+	return has_copies($relay, $source, 'the stored table is copied again', 'counter');
+}
+
+sub adopt_with_new_binaries
+{
+	my ($create) = @_;
+
+	$relay = new_relay("${name}_successor");
+	return unlike(try_sql($relay, $create), qr/ERROR|WARNING/, 'a relay of this version adopts the slot');
+}
+
+sub call_as_administrator { return "CALL kafka.create_relay('$name', " . quote(address_of($source)) . ')'; }
+
+subtest 'a lost relay of 1.6 that logs in as the administrator' => sub {
+	start_servers('lost_admin', '1.6');
+	replace_lost_relay(call_as_administrator(), \&adopt_with_new_binaries);
+	await_new_source();
+	$_->stop foreach $relay, $source;
+};
+
+subtest 'a lost relay of 1.6 with a role of its own' => sub {
+	start_servers('lost_role', '1.6');
+	replace_lost_relay(prepare_own_role(), \&adopt_with_new_binaries);
+	is(read_source_version(), '1.6', 'the adoption has not needed the administrator');
+	run_awaited_script(\&work);
+	await_new_source();
+	catch_up($relay);
+	is_deeply([ map { $_->{payload} } consume("$name.events") ], [ 1 .. query($source, 'SELECT n FROM counter') ],
+		'the events go on with the new objects');
+	$_->stop foreach $relay, $source;
+};
+
+subtest 'an adoption that 1.6 has begun' => sub {
+	start_servers('lost_updated', '1.6');
+	replace_lost_relay(call_as_administrator(), sub {
+		$relay = do { local $ENV{TK_STAGE} = "$ENV{TK_RELEASES}/$version"; new_relay("${name}_successor") };
+		query($relay, $_[0]);
+		isnt(query($relay, "SELECT count(*) FROM kafka.$_"), 0, "kafka.$_ has rows")
+		  foreach qw(relay_heir relay_lost_note);
+		$relay->stop;
+		start_new_binaries();
+		query($relay, $update);
+	});
+	await_new_source();
 	$_->stop foreach $relay, $source;
 };
 
@@ -478,6 +576,79 @@ SQL
 			"$pipeline has the rows of $_")
 		  foreach @tables;
 	}
+	$_->stop foreach $relay, $source;
+};
+
+# max_read_rate keeps the snapshot of "large" from ending. That snapshot goes on under 1.6, on the old catalog, and
+# after the update.
+subtest 'a relay of 1.6 that stores nothing, amid a snapshot' => sub {
+	my $rows     = 30000;
+	my $topic    = 'updated_unstored.public.large';
+	my $progress = q(SELECT max(rows_done) FROM kafka.relay_supply WHERE "table"::text = 'large' AND NOT by_keys);
+	my $goes_on  = sub {
+		my ($test) = @_;
+		my $before = query($relay, $progress) || 0;
+
+		wait_until { (query($relay, $progress) || 0) > $before } 'further rows of the snapshot';
+		query($source, 'UPDATE large SET v = v + 1 WHERE id = 1');
+		cmp_ok(query($relay, $progress), '<', $rows, $test);
+	};
+
+	start_servers('updated_unstored', '1.6');
+	query($source, <<"SQL");
+CREATE TABLE large (id int PRIMARY KEY, v int, pad text);
+INSERT INTO large SELECT generate_series(1, $rows), 0, repeat('x', 100);
+CREATE TABLE docs (id int PRIMARY KEY, v int, doc text);
+ALTER TABLE docs ALTER doc SET STORAGE EXTERNAL;
+INSERT INTO docs VALUES (1, 0, repeat('d', 3000));
+CREATE TABLE rewritten (id int PRIMARY KEY, v int);
+INSERT INTO rewritten VALUES (1, 1);
+SQL
+	create_relay($relay, $name, $source, q(options => '{"store": false, "confirm": "kafka"}'));
+	create_pipeline($relay, "${name}_docs", tables => ['docs'], options => { toast => 'fetch' });
+	create_pipeline($relay, "${name}_rewritten", tables => ['rewritten']);
+	catch_up($relay);
+
+	# Only a comparison can tell that the values have changed, and a paused pipeline makes none.
+	query($relay, "CALL kafka.pause('${name}_rewritten')");
+	migrate_unreported($source, 'ALTER TABLE rewritten ALTER v TYPE int USING -v');
+	wait_until { query($relay, 'SELECT count(*) FROM kafka.relay_comparison') } 'the request for a comparison';
+
+	set_read_rate($relay, '10kB');
+	create_pipeline($relay, $name, tables => ['large'], options => { topic_partitions => 1 }, settle => 0);
+	consume_until($topic, 1, settle => 0);
+	$goes_on->('1.6 has sent a part of the snapshot');
+	hold_supervisor('relay-supply-held', sub { });
+	query($source, 'UPDATE docs SET v = 1');
+	wait_until { query($relay, 'SELECT count(*) FROM kafka.relay_wanted') } 'the key of a TOASTed value';
+
+	# An UPDATE that is decoded again would want its row again.
+	consume_until("${name}_docs.public.docs", 2, settle => 0);
+	crash($relay);
+	clear_failpoint($relay);
+
+	start_new_binaries();
+	$goes_on->('the new library goes on with the snapshot');
+	is_still_old();
+	query($relay, $update);
+	await_new_source();
+	$goes_on->('the snapshot goes on after the update');
+	set_read_rate($relay, 0);
+	query($relay, "CALL kafka.resume('${name}_rewritten')");
+	catch_up($relay);
+
+	my @records = map { value($_) } consume($topic);
+	is(join(' ', map { $_->{op} eq 'r' ? $_->{after}{id} : () } @records), join(' ', 1 .. $rows),
+		'the snapshot has each row once');
+	is(join(' ', map { $_->{op} eq 'r' ? () : $_->{after}{v} } @records), '1 2 3', 'each change has come once');
+	is(join(' ', map { $_->{source}{version} } @records[ 0, -1 ]), '1.6 ' . extension_version($relay),
+		'both libraries have sent rows');
+	is_deeply([ map { "$_->{op} $_->{after}{v} " . ($_->{after}{doc} eq 'd' x 3000 ? 'whole' : 'partial') }
+			map { value($_) } consume("${name}_docs.public.docs") ],
+		[ 'r 0 whole', 'u 1 partial', 'r 1 whole' ], 'the row that 1.6 has wanted follows once');
+	is(query($relay, 'SELECT "table", kind FROM kafka.warnings'), 'rewritten|rows_missing',
+		'the comparison that 1.6 has requested gives the only warning');
+	is(query($relay, q(SELECT sum(pg_relation_size("table")) FROM kafka.relay_table)), 0, 'the relay has no rows');
 	$_->stop foreach $relay, $source;
 };
 

@@ -405,12 +405,45 @@ $pipelines{'1.5'} = {
 		tables  => ['notes'],
 		options => { metadata_headers => $true, continue_source => { database => 'shop', lsn_shift => 1000 } } } };
 
+#
+# Version 1.6: cut_large_values, for a snapshot, new rows and old rows. A record may have about 1 MB.
+#
+my %cut_layouts = (
+	json     => {},
+	debezium => { format => 'avro', scalars => 'debezium' },
+	plain    => { format => 'protobuf', envelope => 'plain' });
+$pipelines{'1.6'}{"cut_$_"} =
+  { tables => ['articles'], options => { cut_large_values => $true, %{ $cut_layouts{$_} } } }
+  foreach keys %cut_layouts;
+
+sub create_tables_of_1_6
+{
+	query($node, <<'SQL');
+CREATE TABLE articles (n int PRIMARY KEY, title text, body text NOT NULL, scan bytea);
+ALTER TABLE articles REPLICA IDENTITY FULL;
+INSERT INTO articles VALUES (1, 'copied', repeat('x', 1100000), NULL);
+SQL
+	return;
+}
+
+sub write_rows_of_1_6
+{
+	query($node, <<'SQL');
+INSERT INTO articles VALUES (2, repeat('kept', 70), repeat('x', 1100000), repeat('y', 1200000)::bytea);
+UPDATE articles SET body = 'short' WHERE n = 1;
+DELETE FROM articles WHERE n = 2;
+SQL
+	return;
+}
+
 # A binary that stores its records is compared with those of the releases before it.
 my @versions = grep { !$storing || $_ le $storing } sort keys %pipelines;
 my @names = map { sort keys %{ $pipelines{$_} } } @versions;
 my $has_1_3 = $versions[-1] ge '1.3';
+my $has_1_6 = $versions[-1] ge '1.6';
 
 create_tables_of_1_3() if $has_1_3;
+create_tables_of_1_6() if $has_1_6;
 foreach my $version (@versions)
 {
 	foreach my $name (sort keys %{ $pipelines{$version} })
@@ -429,6 +462,7 @@ if ($has_1_3)
 	settle($node, "stored_$_") foreach qw(sent_again auto_repaired);
 	send_again_in_1_3();
 }
+write_rows_of_1_6() if $has_1_6;
 query($node, <<"SQL");
 INSERT INTO types VALUES (3, $usual), (4, $extreme);
 INSERT INTO types VALUES (5);
