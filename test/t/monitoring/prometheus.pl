@@ -255,7 +255,8 @@ subtest 'the alerts' => sub {
 	my $dead = "watched $address{postgres_exporter} critical doc/runbook.md#a-relay-is-down";
 	is($down->(), '', 'a relay that answers is not down');
 	$node->stop;
-	is((wait_until { $down->() } 'a dead server to be noticed'), $dead, 'a dead relay beside a live exporter raises an alert');
+	is((wait_until { $down->() } 'a dead server to be noticed'), $dead,
+		'a dead relay beside a live exporter raises an alert');
 	$node->start;
 	wait_until { !$down->() } 'the end of that alert';
 
