@@ -7,6 +7,9 @@
 -- It also locks what the script alters, by the list in src/server/catalog/update_locks.c.
 SELECT kafka.secure_schema();
 
+-- In spite of "confirm": "kafka", the source's slot has passed what Kafka has (src/relay/tap/confirmation.c).
+ALTER TABLE kafka.relay ADD relies_on_disk boolean NOT NULL DEFAULT false;
+
 -- Begin of the part that "make schema" generates from src/relay/receiver
 
 -- End of the generated part
