@@ -17,13 +17,13 @@
 #include "utils/snapmgr.h"
 
 #include "relay/attach.h"
+#include "relay/catalog_position.h"
 #include "relay/readiness.h"
 #include "relay/source.h"
 #include "relay/supply/wipe.h"
 #include "server/catalog/members.h"
 #include "server/catalog/supplied.h"
 #include "server/pg_compat.h"
-#include "server/runtime/clock.h"
 #include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
@@ -55,10 +55,6 @@
 
 /* So many copies are created in one transaction. */
 #define COPIES_AT_ONCE 20
-
-/* The caller is told after this time what the creation of a slot waits for. */
-#define SLOT_NOTICE_MS 10000
-static int64 notice_us = 0;
 
 static DefElem *
 make_option(char *name, const char *value)
@@ -186,7 +182,7 @@ drop_types(const char *condition, int nargs, const char *const *args)
 								   condition), nargs, args);
 }
 
-/* The source's transaction has the snapshot of the slot, so the stream goes on from these descriptions. */
+/* The source's transaction sees the catalog as of one position, so the stream goes on from these descriptions. */
 static void
 follow_catalog(TkSource *source, const TkRelay *relay)
 {
@@ -214,32 +210,10 @@ follow_catalog(TkSource *source, const TkRelay *relay)
 	}
 	drop_types(gone, TK_ARGS(objects));
 
-	/* The slot's creation has waited for the transactions that are older than these memberships. */
+	/* A new slot has waited for the transactions that are older than these memberships. */
 	if (tk_has_supplied_tables())
 		(void) tk_relay_query("UPDATE kafka.relay_table SET trusted_membership = (description ->> 'membership')::oid "
 							  "WHERE NOT keeps_rows", TK_NO_ARGS);
-}
-
-static void
-tell_of_wait(void)
-{
-	if (notice_us == 0 || tk_now_us() < notice_us)
-		return;
-	notice_us = 0;
-	ereport(NOTICE,
-			(errmsg("the relay waits for the transactions that are open at the source, and have written"),
-			 errhint("At the source, SELECT * FROM pg_stat_activity WHERE backend_xid IS NOT NULL shows them.")));
-}
-
-static XLogRecPtr
-create_slot(TkSource *creator, const char *name, bool temporary)
-{
-	XLogRecPtr	position;
-
-	notice_us = tk_deadline_in(SLOT_NOTICE_MS);
-	position = tk_create_source_slot(creator, name, temporary);
-	notice_us = 0;
-	return position;
 }
 
 /* After a failover or a restore, the source's WAL may end before the last position that was applied. */
@@ -282,15 +256,40 @@ read_timelines(void *arg)
 	return true;
 }
 
+/* The note comes first, so that no later adoption takes the new slot for the lost relay's. */
+static XLogRecPtr
+replace_lost_slot(const TkRelay *relay, TkSource *creator, TkSource *source)
+{
+	(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.keep_notes($1, to_jsonb(ARRAY(SELECT body -> 'note' "
+						 "FROM kafka_relay_NAME.message WHERE NOT body ? 'until' "
+						 "UNION SELECT '{\"is\": \"new_slot\"}')))", TK_ARGS(relay->id));
+	tk_drop_source_slot(source, relay);
+	publish_tables(source, relay);
+	return tk_read_catalog_at_new_slot(relay, creator, source);
+}
+
 /*
- * A temporary slot gives the copies the descriptions of one position.  The supervisor enables the subscription when the
- * pipelines exist.  A slot that is lost, or whose publications are, is made anew.
+ * A transaction that has written to a table before that table was published may still be open.  So the table's first
+ * read waits for its writers, unless the lost relay has done that.
+ */
+static void
+distrust_unsettled_tables(void)
+{
+	(void) tk_relay_query("UPDATE kafka.relay_table SET trusted_membership = NULL WHERE trusted_membership NOT IN ("
+						  "SELECT (note ->> 'membership')::oid FROM kafka.relay_lost_note "
+						  "WHERE is_current AND note ? 'membership' "
+						  "GROUP BY 1 HAVING NOT bool_or(note ?| '{unfinished, doubted}'))", TK_NO_ARGS);
+}
+
+/*
+ * The supervisor enables the subscription when the pipelines exist.  A slot that is lost, or whose publications are, is
+ * made anew.
  */
 void
 tk_adopt_relay(const TkRelay *relay)
 {
 	TkSource   *source = tk_connect_source(relay->conninfo, false, NULL);
-	TkSource   *creator = tk_connect_source(relay->conninfo, true, tell_of_wait);
+	TkSource   *creator = tk_connect_catalog_reader(relay);
 	TkTextRows	system = tk_source_query(creator, "IDENTIFY_SYSTEM", TK_NO_ARGS);
 	Timelines	timelines = {creator, tk_text_at(system, 0, 1), NULL};
 	bool		has_slot = tk_bool_at(tk_ask_source(source, relay, "SELECT " TK_HAS_PUBLICATIONS, TK_NO_ARGS), 0, 0);
@@ -305,14 +304,8 @@ tk_adopt_relay(const TkRelay *relay)
 	detach_copies(relay);
 	lost = tk_ask_source(source, relay, "SELECT * FROM kafka_relay_NAME.adopt($1)", TK_ARGS(relay->id));
 	has_slot = has_slot && tk_text_at(lost, 0, 0) != NULL;
-	if (!has_slot)
-	{
-		tk_drop_source_slot(source, relay);
-		publish_tables(source, relay);
-	}
+	described = has_slot ? tk_read_present_catalog(relay, creator, source) : replace_lost_slot(relay, creator, source);
 	tk_close_source(source);
-	described = create_slot(creator, has_slot ? psprintf("%s_%d", relay->prefix, tk_source_pid(creator)) :
-							relay->prefix, has_slot);
 	start = has_slot ? tk_parse_lsn(tk_text_at(lost, 0, 0)) : described;
 	shapes = tk_ask_source(creator, relay, "SELECT kafka_relay_NAME.list_shapes(array_agg(id)) FROM " WANTED_TABLES,
 						   TK_NO_ARGS);
@@ -322,6 +315,8 @@ tk_adopt_relay(const TkRelay *relay)
 								  psprintf(TK_LSN, LSN_FORMAT_ARGS(start)),
 								  psprintf(TK_LSN, LSN_FORMAT_ARGS(described)),
 								  tk_text_at(system, 0, 0), timelines.present, timelines.file));
+	if (has_slot)
+		distrust_unsettled_tables();
 	begin_stream_at(relay, start);
 }
 
@@ -329,7 +324,7 @@ void
 tk_attach_relay(const TkRelay *relay)
 {
 	TkSource   *source = tk_connect_source(relay->conninfo, false, NULL);
-	TkSource   *creator = tk_connect_source(relay->conninfo, true, tell_of_wait);
+	TkSource   *creator = tk_connect_catalog_reader(relay);
 	XLogRecPtr	start;
 
 	tk_install_at_source(source, relay);
@@ -338,8 +333,8 @@ tk_attach_relay(const TkRelay *relay)
 	tk_drop_source_slot(source, relay);
 	publish_tables(source, relay);
 	tk_check_table_owners(source, relay);
+	start = tk_read_catalog_at_new_slot(relay, creator, source);
 	tk_close_source(source);
-	start = create_slot(creator, relay->prefix, false);
 	follow_catalog(creator, relay);
 	tk_forget_later_positions(relay, start);
 	begin_stream_at(relay, start);

@@ -10,6 +10,12 @@
 #include "relay/connection.h"
 #include "relay/definition.h"
 
+/* Names the transaction for which the source's process $1 waits, or is null. */
+#define TK_FIND_AWAITED \
+	"coalesce((SELECT format('the prepared transaction %L', gid) FROM pg_prepared_xacts " \
+	"JOIN pg_locks ON transactionid = transaction WHERE pid = $1 AND NOT granted), " \
+	"'the open transaction of process ' || (pg_blocking_pids($1))[1])"
+
 /*
  * Returns a connection whose transaction sees exactly what the apply worker has committed.  The worker waits at the
  * gate until the caller opens it.  NULL: the stream doesn't get there.

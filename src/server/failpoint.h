@@ -61,6 +61,7 @@
 	X(RELAY_SUPPLY_WRITTEN, "relay-supply-written") \
 	X(RELAY_SUPPLY_COMMITTED, "relay-supply-committed") \
 	X(RELAY_CHANGE_PASSED, "relay-change-passed") \
+	X(RELAY_CATALOG_SNAPSHOT, "relay-catalog-snapshot") \
 	X(RELAY_RELATION_FOLLOWED, "relay-relation-followed") \
 	X(RELAY_POSITION_STORED, "relay-position-stored") \
 	X(RELAY_RANGE_FETCHED, "relay-range-fetched") \
