@@ -98,6 +98,9 @@ extern void tk_report_standby_wait(void);
 /* Says that the start begins to ask whether another server runs the pipeline, or that none has answered. */
 extern void tk_report_probing(bool begins);
 
+/* Returns when a relay's new pipeline may fence the pipeline of the lost relay: see worker/heir.c. */
+extern void tk_await_inheritance(void);
+
 /* Says what has become of the checkpoint that this start found prepared.  reason: why it isn't re-driven, or NULL. */
 extern void tk_report_redrive(int64_t checkpoint_id, const char *reason);
 

@@ -661,6 +661,8 @@ tk_recover(void)
 	TK_FAILPOINT(RECOVERY_START);
 
 	lost = acquire_slot();		/* 0 */
+	if (tk_pipeline->accepting && tk_pipeline->relayed != NULL && tk_pipeline->relayed->inherits)
+		tk_await_inheritance();
 	tk_pool_create();
 	tk_check_progress_topic();
 	found = judge_before_fencing(&progress);	/* 1 */

@@ -119,6 +119,14 @@ tk_read_relay_state(TkRelayState *state)
 	return true;
 }
 
+uint32
+tk_peek_accepted_time(void)
+{
+	const volatile TkRelayEntry *entry = find_entry(MyDatabaseId);
+
+	return entry != NULL ? entry->state.accepted_s : 0;
+}
+
 /* Without an entry the gate is open. */
 static void
 free_entry(int code, Datum arg)

@@ -7,10 +7,19 @@
 
 #include "postgres.h"
 
+#include "server/catalog/rows.h"
+#include "server/catalog/statement.h"
+
+/* Runs a statement as tk_execute() does.  Returns its first row, or NULL. */
+extern const TkRow *tk_fetch_row(TkStatement *statement, Datum *values, const char *nulls);
+
+/* Sleeps for at most this time, and ends the process if the pipeline is to stop or to restart. */
+extern void tk_pause_for_relay(long ms);
+
 /* Before recovery: stops the pipeline if its relay has been replaced. */
 extern void tk_await_notes(void);
 
-/* After recovery: continues a lost pipeline, and has the source's notes brought up to date. */
+/* After recovery: finds the source's position, and has the source's notes brought up to date. */
 extern void tk_begin_relayed(void);
 
 /* When all WAL is read: opens a checkpoint if the relay waits for Kafka to get the source's position. */

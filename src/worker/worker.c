@@ -51,6 +51,7 @@
 #include "worker/churn.h"
 #include "worker/connector_slot.h"
 #include "worker/failures.h"
+#include "worker/heir.h"
 #include "worker/keeper.h"
 #include "worker/load.h"
 #include "worker/relayed.h"
@@ -82,6 +83,7 @@ pipeline_exit(int code, Datum arg)
 	tk_set_waiting(entry, false);
 	tk_stats_detach();
 	tk_end_recovery();
+	tk_end_heir_watch();
 	tk_abandon_transactions(is_last ? LAST_ABORT_MS : TK_EXIT_PATIENCE_MS);
 	tk_probes_end();
 
@@ -454,6 +456,7 @@ tk_pipeline_main(Datum arg)
 			tk_restore_connector_slot();
 			tk_await_notes();
 			tk_recover();
+			tk_finish_inheritance();
 			tk_begin_relayed();
 			if (!tk_wait_for_offset())
 				tk_run();

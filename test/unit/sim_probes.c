@@ -99,3 +99,9 @@ tk_report_probing(bool begins)
 	if (sim.other_instances[0] != 0 || sim.other_instances[1] != 0)
 		HAPPENED(PROBED_BESIDE_ZOMBIE);
 }
+
+void
+tk_await_inheritance(void)
+{
+	tk_impossible("the simulated pipeline has no relay");
+}

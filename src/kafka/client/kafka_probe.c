@@ -8,6 +8,8 @@
  * An answer names the offset of its probe.  So it proves that the instance was running after that probe was written,
  * however late it arrives.  The last words of a crashed server can't stop its successor.
  *
+ * The answer of a relay's pipeline ends with "now" and "accepted", the fields of TkHeartbeatTimes.
+ *
  * Both sides read uncommitted, because an open transaction would hide all later records.  They use librdkafka's simple
  * consumer, which never looks for the coordinator of a group.
  */
@@ -36,6 +38,7 @@ typedef struct Note
 	uint64_t	instance;
 	int64_t		after;			/* the offset of the probe that is answered */
 	char		server[300];
+	TkHeartbeatTimes times;
 } Note;
 
 /* The two handles by which one side writes and reads the topic */
@@ -66,6 +69,8 @@ struct TkResponder
 	TkThread	thread;
 	uint64_t	instances[2];	/* under the thread's mutex */
 };
+
+static TkHeartbeatTimes (*read_times) (void) = NULL;
 
 /* ----------------------------------------------------------------
  * Both sides
@@ -139,6 +144,7 @@ static bool
 write_note(Channel *channel, const char *key, uint64_t instance, int64_t after, TkKafkaError *error)
 {
 	char		value[VALUE_SIZE];
+	char		heartbeats[64] = "";
 	int			code;
 
 	if (channel->producer.rk == NULL)
@@ -149,8 +155,15 @@ write_note(Channel *channel, const char *key, uint64_t instance, int64_t after, 
 		if (!tk_client_open(&channel->producer, RD_KAFKA_PRODUCER, conf, channel->conf, error))
 			return false;
 	}
-	snprintf(value, sizeof(value), "{\"instance\":\"%" PRIu64 "\",\"after\":%" PRId64 ",\"server\":\"%s\"}", instance,
-			 after, channel->server);
+	if (after != NO_OFFSET && read_times != NULL)
+	{
+		TkHeartbeatTimes times = read_times();
+
+		snprintf(heartbeats, sizeof(heartbeats), ",\"now\":%" PRIu32 ",\"accepted\":%" PRIu32, times.now_s,
+				 times.accepted_s);
+	}
+	snprintf(value, sizeof(value), "{\"instance\":\"%" PRIu64 "\",\"after\":%" PRId64 ",\"server\":\"%s\"%s}",
+			 instance, after, channel->server, heartbeats);
 	channel->written_offset = NO_OFFSET;
 	channel->write_error = 0;
 	code = rd_kafka_producev(channel->producer.rk, RD_KAFKA_V_TOPIC(channel->topic_name), RD_KAFKA_V_PARTITION(0),
@@ -171,8 +184,10 @@ parse_note(const rd_kafka_message_t *message, const char *key, Note *note)
 		message->payload == NULL)
 		return false;
 	tk_printable(value, sizeof(value), message->payload, message->len);
-	return sscanf(value, "{\"instance\":\"%19" SCNu64 "\",\"after\":%18" SCNd64 ",\"server\":\"%299[^\"]",
-				  &note->instance, &note->after, note->server) == 3;
+	note->times.now_s = note->times.accepted_s = 0;
+	return sscanf(value, "{\"instance\":\"%19" SCNu64 "\",\"after\":%18" SCNd64 ",\"server\":\"%299[^\"]\","
+				  "\"now\":%10" SCNu32 ",\"accepted\":%10" SCNu32,
+				  &note->instance, &note->after, note->server, &note->times.now_s, &note->times.accepted_s) >= 3;
 }
 
 /* ----------------------------------------------------------------
@@ -281,10 +296,22 @@ tk_probe(TkProber *prober, uint64_t instance, const TkKafkaWait *wait, const cha
 	return read_back(prober, instance, &deadline, answerer, error);
 }
 
+TkHeartbeatTimes
+tk_get_answered_times(const TkProber *prober)
+{
+	return prober->answer.times;
+}
+
 /* ----------------------------------------------------------------
  * The side that answers
  * ----------------------------------------------------------------
  */
+
+void
+tk_answer_with_times(TkHeartbeatTimes (*read) (void))
+{
+	read_times = read;
+}
 
 static bool
 is_own_instance(TkResponder *responder, uint64_t instance)

@@ -3,7 +3,7 @@
  *	  Probes, by which a start asks whether an instance of the pipeline is still running, and their answers.
  *
  * Both are records on the progress topic, with keys of their own and outside of transactions.  So they need no other
- * ACL than the progress record, and touch no transactional id.  protocol/probe.c decides when they are sent.
+ * ACL than the progress record, and touch no transactional id.  protocol/probe.c and worker/heir.c send them.
  *
  * The configuration and the texts that these functions get must stay until the process ends.
  */
@@ -17,6 +17,13 @@
 typedef struct TkProber TkProber;
 typedef struct TkResponder TkResponder;
 
+/* What a relay's pipeline adds to its answers, in seconds of its own monotonic clock.  Both are 0 in other answers. */
+typedef struct TkHeartbeatTimes
+{
+	uint32_t	now_s;
+	uint32_t	accepted_s;		/* when the relay has sent the last heartbeat that its source has accepted */
+} TkHeartbeatTimes;
+
 /* "server" names this server in the records, for people.  Returns NULL on error. */
 extern TkProber *tk_prober_create(const TkKafkaConf *conf, const char *topic, const char *server, TkKafkaError *error);
 
@@ -27,6 +34,12 @@ extern TkProber *tk_prober_create(const TkKafkaConf *conf, const char *topic, co
 extern TkKafkaStatus tk_probe(TkProber *prober, uint64_t instance, const TkKafkaWait *wait, const char **answerer,
 							  TkKafkaError *error);
 extern void tk_prober_destroy(TkProber *prober, int timeout_ms);
+
+/* Returns the times of the answer that tk_probe() has just found. */
+extern TkHeartbeatTimes tk_get_answered_times(const TkProber *prober);
+
+/* Lets this process add times to its answers.  Call it before tk_responder_create(), whose thread calls "read". */
+extern void tk_answer_with_times(TkHeartbeatTimes (*read) (void));
 
 /*
  * Starts a thread that reads the topic from its end, and answers probes within two seconds, whatever the caller is

@@ -59,8 +59,8 @@ BEGIN
 			HINT = 'Give that pipeline all masks and filters, also for the columns that were renamed.';
 	END IF;
 	IF confirmed = described THEN
-		RAISE WARNING 'the source has lost the relay''s slot, so the stream begins now'
-			USING DETAIL = 'Each table gets the warning "skipped" for the changes in between.';
+		RAISE WARNING 'the source lacks the slot of the lost relay, so the stream begins now'
+			USING DETAIL = 'The source may be a clone, so each pipeline waits for your decision.';
 	END IF;
 	SELECT jsonb_object_agg(key, value) INTO other FROM kafka.relay r, kafka.relay_lost_note, jsonb_each(note)
 	WHERE is_current AND note ->> 'is' = 'relay' AND key IN ('confirm', 'store') AND value <> to_jsonb(r) -> key;
@@ -93,7 +93,7 @@ BEGIN
 	SELECT coalesce('it waits for pipeline "' || h.name || '" of the lost relay', 'it waits for a pipeline')
 			|| ', and the source keeps all WAL meanwhile',
 		CASE WHEN p.name IS NOT NULL THEN 'The view kafka.pipelines says what that pipeline waits for.'
-			ELSE 'Create the pipeline with its former options.' || coalesce(' To go on without it, '
+			ELSE 'Create the pipeline with its former options.' || coalesce(' To go on without it, as on a clone, '
 				'SELECT kafka.forget_lost_pipeline(' || quote_literal(h.name) || ').', '') END
 	INTO reason, hint
 	FROM kafka.relay_heir h LEFT JOIN kafka.pipeline p USING (pipeline_id)

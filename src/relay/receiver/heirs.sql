@@ -73,21 +73,27 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_inherit_masks(kafka.pipeline) IS 'internal: hides what the lost pipeline has hidden';
 
-CREATE FUNCTION kafka.relay_compare_options(lost jsonb, own jsonb) RETURNS SETOF text
+-- "lost" and "own" have digests.  An option that the lost pipeline's notes could not have recorded is no difference.
+CREATE FUNCTION kafka.relay_compare_options(lost jsonb, own jsonb, recorded integer) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT format('had %s option "%s"', CASE WHEN NOT lost ? name THEN 'no' WHEN own ? name THEN 'another'
-		ELSE 'the' END,
-		name)
-	FROM jsonb_object_keys(lost || own) name WHERE lost -> name IS DISTINCT FROM own -> name
+	SELECT format('had %s option "%s"',
+		CASE WHEN NOT lost ? name THEN 'no' WHEN own ? name THEN 'another' ELSE 'the' END, name)
+	FROM kafka.relay_list_shared_options() WHERE edition <= recorded AND lost -> name IS DISTINCT FROM own -> name
 $$;
-COMMENT ON FUNCTION kafka.relay_compare_options(jsonb, jsonb) IS 'internal: names the options that differ';
+COMMENT ON FUNCTION kafka.relay_compare_options(jsonb, jsonb, integer) IS 'internal: names the options that differ';
 
 -- Returns in what a pipeline differs from the lost one, so that it might reveal rows, lose changes or write other
 -- records.
 CREATE FUNCTION kafka.relay_list_differences(p kafka.pipeline) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
-	SELECT kafka.relay_compare_options(note -> 'options', kafka.relay_digest_options(p.options))
-	FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current
+	WITH noted (former, edition) AS (
+		SELECT note, coalesce((note -> 'edition')::integer, 1)
+		FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current)
+	SELECT kafka.relay_compare_options(former -> 'options', kafka.relay_digest_options(p.options), edition) FROM noted
+	UNION
+	SELECT format('had the %s %s', option, former -> field)
+	FROM noted, (VALUES ('transactional_id_prefix', 'prefix'), ('progress_topic', 'progress_topic')) n (option, field)
+	WHERE p.options -> option <> former -> field
 	UNION
 	SELECT format('had the masks %s for table %s', masks, root) FROM kafka.relay_list_lost_masks(p)
 	UNION
@@ -96,7 +102,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 		FROM unnest('{where, columns}'::text[]) option WHERE lost ? option
 			AND own -> option IS DISTINCT FROM lost -> option
 		UNION ALL
-		SELECT kafka.relay_compare_options(lost -> 'options', own -> 'options') WHERE is_current
+		SELECT kafka.relay_compare_options(lost -> 'options', own -> 'options', edition) FROM noted WHERE is_current
 		UNION ALL
 		SELECT format('had the topic %s', lost -> 'topic')
 		WHERE is_current AND own -> 'name' = lost -> 'name' AND own -> 'topic' <> lost -> 'topic') d (difference)
@@ -112,34 +118,53 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_differences(kafka.pipeline) IS
 'internal: how a pipeline differs from the lost one';
 
--- "reason" is null if the pipeline need not wait for the user.  sent: as for relay_finish_heir(), or null if not known.
+-- Says why a pipeline must not fence the lost one unasked.  "reason" is null if it may.  sent: the source's position in
+-- the progress record, 0/0 if there is none, or null if the record has not been read yet.
 CREATE FUNCTION kafka.relay_check_heir(p kafka.pipeline, sent pg_lsn, OUT reason text, OUT hint text)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	differences text[] := ARRAY(SELECT kafka.relay_list_differences(p));
 	progress text := (SELECT progress_topic FROM kafka.pipeline_state WHERE pipeline_id = p.pipeline_id);
+	adoption jsonb := (SELECT r.adoption FROM kafka.relay r);
 BEGIN
 	IF (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = p.pipeline_id) THEN
 		RETURN;
-	ELSIF differences <> '{}' THEN
-		reason := concat('the lost pipeline ', array_to_string(differences[:4], ', and '),
-			' (and ' || nullif(cardinality(differences[5:]), 0) || ' more)');
-		hint := 'Give the pipeline the same tables and options, and it goes on. '
-			'To go on with its present ones, which may show rows that were hidden';
-	ELSIF sent = '0/0' AND EXISTS (SELECT FROM kafka.relay_list_lost(p.name, 'row')
-		WHERE note ->> 'of' = 'written_topic' AND note #>> '{row, topic}' <> progress)
-	THEN
-		reason := format('topic "%s" lacks the position of the lost pipeline', progress);
-		hint := 'If this is another Kafka cluster, drop the pipeline and create it for the right one. '
-			'To send all that the slot has, perhaps a second time';
 	END IF;
-	reason := 'sends nothing yet, because ' || reason;
-	hint := hint || format(', SELECT kafka.forget_lost_pipeline(%L).', p.name);
+	SELECT 'sends nothing yet, because ' || string_agg(cause, ', and ' ORDER BY rank),
+		format('If the source is a clone, CALL kafka.drop_pipeline(%1$L); SELECT kafka.forget_lost_pipeline(%1$L); '
+			'and create the pipeline with topics of its own. If the source is the original, ', p.name)
+		|| (array_agg(remedy ORDER BY rank))[1] || format(' SELECT kafka.forget_lost_pipeline(%L).', p.name)
+	INTO reason, hint
+	FROM (
+		SELECT 1, concat('the relay that it would replace still runs',
+				' on "' || nullif(adoption ->> 'running', '') || '"', ' and follows another database'),
+			'shut that relay down, and then'
+		WHERE adoption ? 'running'
+		UNION ALL
+		SELECT 2, concat('the lost pipeline ', array_to_string(differences[:4], ', and '),
+				' (and ' || nullif(cardinality(differences[5:]), 0) || ' more)'),
+			'give the pipeline the same tables and options. To keep its present ones, which may show hidden rows,'
+		WHERE differences <> '{}'
+		UNION ALL
+		SELECT 3, 'the source lacks the slot of the lost relay', 'go on without the changes in that slot:'
+		WHERE adoption -> 'confirmed' = adoption -> 'described'
+			OR EXISTS (SELECT FROM kafka.relay_lost_note WHERE is_current AND note ->> 'is' = 'new_slot')
+		UNION ALL
+		SELECT 4, format('Kafka has transactions up to %s, which the source lacks', sent),
+			'as after a restore or a failover, go on and repair the topics:'
+		WHERE sent > (adoption ->> 'trusted')::pg_lsn
+		UNION ALL
+		SELECT 5, format('topic "%s" lacks the position of the lost pipeline', progress),
+			'check that the foreign server names the right Kafka cluster. '
+			'To send all that the slot has, perhaps a second time,'
+		WHERE sent = '0/0' AND EXISTS (SELECT FROM kafka.relay_list_lost(p.name, 'row')
+			WHERE note ->> 'of' = 'written_topic' AND note #>> '{row, topic}' <> progress)
+	) causes (rank, cause, remedy);
 END $$;
 COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline, pg_lsn) IS 'internal: why a pipeline waits for the user';
 
--- Runs in the transaction of create_pipeline().  Returns whether the new pipeline continues a lost one.  With the same
--- transactional ids each of the two fences the other.
+-- Runs in the transaction of create_pipeline().  Returns whether the new pipeline continues a lost one.  It gets the
+-- lost pipeline's transactional ids, so that each of the two can fence the other.
 CREATE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -147,7 +172,6 @@ DECLARE
 	lost jsonb := (SELECT note FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current);
 	awaited name := (SELECT min(name::text) FROM kafka.relay_heir h
 		WHERE kafka.relay_awaits(h) AND name NOT IN (SELECT name FROM kafka.pipeline));
-	wait record;
 BEGIN
 	UPDATE kafka.relay_heir h SET pipeline_id = id, name = p.name, is_accepted = false, sent_lsn = NULL
 	WHERE coalesce(name, p.name) = p.name AND kafka.relay_awaits(h);
@@ -169,10 +193,6 @@ BEGIN
 		pool_size = (lost -> 'pool_size')::integer
 	WHERE pipeline_id = id AND lost IS NOT NULL;
 	PERFORM kafka.relay_inherit_topics(id);
-	wait := kafka.relay_check_heir(p, NULL);
-	IF wait.reason IS NOT NULL THEN
-		RAISE WARNING 'pipeline "%" %', p.name, wait.reason USING HINT = wait.hint;
-	END IF;
 	RETURN true;
 END $$;
 COMMENT ON FUNCTION kafka.relay_begin_heir(integer) IS 'internal: lets a new pipeline continue a lost one';
@@ -278,7 +298,7 @@ DECLARE
 BEGIN
 	-- Calls such as set_table() have only restored the lost pipeline's definition.
 	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind = 'redefined'
-		AND NOT (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = id);
+		AND NOT EXISTS (SELECT FROM kafka.relay_list_differences(p));
 	PERFORM kafka.relay_warn(id, root, kind, why, members) FROM kafka.relay_list_first_warnings(p, gap);
 	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox)
 	FROM kafka.relay_list_debts(p) WHERE is_leaf;

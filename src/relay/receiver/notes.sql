@@ -19,19 +19,28 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_list_roots(integer) IS 'internal: as which table a pipeline sends each copy';
 
--- Returns a digest for each option of a pipeline or table that chooses rows or shapes records.
-CREATE FUNCTION kafka.relay_digest_options(options jsonb) RETURNS jsonb
+-- Lists the options of pipelines and tables that choose rows or shape records, so that a successor must have them too.
+-- "edition" is that of the first notes that record the option.  managed/relay_successor_options.pl has all others.
+CREATE FUNCTION kafka.relay_list_shared_options(OUT name text, OUT edition integer) RETURNS SETOF record
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT coalesce(jsonb_object_agg(key, md5(value)), '{}') FROM jsonb_each_text(options)
-	WHERE key = ANY ('{
+	SELECT unnest('{
 		add_fields, add_headers, bare_key, bigints, binaries, column_defaults, column_rules, confluent_decimal,
 		context_headers, conventions, decimals, default_key, deletes, envelope, event_type_header, format, hstores,
 		intervals, json, key, key_format, key_schemas, metadata_headers, operations, outbox, partition_by, rename,
 		route, scalars, schema_names, schemas, snapshot_metadata, source_name, subject_strategy, times, toast,
-			tombstones,
-		topic_prefix, transaction_metadata, unknown_types}')
+		tombstones, topic_prefix, transaction_metadata, unknown_types}'::text[]), 1
+	UNION ALL
+	SELECT unnest(
+		'{children, partitions, skip_unchanged, topic_delimiter, topic_rules, watermark_interval}'::text[]), 2
 $$;
-COMMENT ON FUNCTION kafka.relay_digest_options(jsonb) IS 'internal: the options that a successor must have too';
+COMMENT ON FUNCTION kafka.relay_list_shared_options() IS 'internal: the options that a successor must have too';
+
+CREATE FUNCTION kafka.relay_digest_options(options jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(jsonb_object_agg(key, md5(value)), '{}') FROM jsonb_each_text(options)
+	WHERE key IN (SELECT name FROM kafka.relay_list_shared_options())
+$$;
+COMMENT ON FUNCTION kafka.relay_digest_options(jsonb) IS 'internal: a digest of each option that a successor shares';
 
 CREATE FUNCTION kafka.relay_note_tables(p kafka.pipeline) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -125,6 +134,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 	FROM kafka.pipeline p JOIN kafka.pipeline_state s USING (pipeline_id), LATERAL (
 		SELECT jsonb_strip_nulls(jsonb_build_object('is', 'pipeline', 'progress_topic', s.progress_topic,
 			'prefix', s.prefix, 'pool_size', s.pool_size, 'options', kafka.relay_digest_options(p.options),
+			'edition', (SELECT max(edition) FROM kafka.relay_list_shared_options()),
 			'continue_source', p.options -> 'continue_source'))
 		UNION ALL SELECT kafka.relay_note_tables(p)
 		UNION ALL SELECT kafka.relay_note_copies(p)

@@ -1,10 +1,14 @@
 /*
  * handover.c
- *	  What pipelines know of the replacement of a relay: see handover.h.
+ *	  Reads from the catalog whether a pipeline's relay can be replaced, or is replacing a lost relay.
+ *
+ * Pipelines lie in a lower layer than the relay, so they read its rows here, and reach its shared memory by hooks.
  */
 #include "postgres.h"
 
 #include "catalog/pg_type.h"
+#include "executor/spi.h"
+#include "utils/builtins.h"
 
 #include "server/catalog/handover.h"
 #include "server/catalog/members.h"
@@ -12,6 +16,7 @@
 #include "server/catalog/statement.h"
 
 TkNotesState (*tk_relay_notes_hook) (int64 since_us) = NULL;
+uint32		(*tk_relay_accepted_hook) (void) = NULL;
 
 static const TkRow *
 find_relay(void)
@@ -41,12 +46,42 @@ tk_is_adopting(void)
 	return relay != NULL && !tk_is_null(relay, "adoption");
 }
 
+static const TkRow *
+find_heir(int32 pipeline_id)
+{
+	return OidIsValid(tk_own_table("relay_heir")) ?
+		tk_find_row("relay_heir", TK_CELLS(TK_OF_PIPELINE(pipeline_id))) : NULL;
+}
+
+bool
+tk_is_heir(int32 pipeline_id)
+{
+	return find_heir(pipeline_id) != NULL;
+}
+
 bool
 tk_is_inheriting(int32 pipeline_id)
 {
-	const TkRow *heir = tk_is_adopting() ? tk_find_row("relay_heir", TK_CELLS(TK_OF_PIPELINE(pipeline_id))) : NULL;
+	const TkRow *heir = tk_is_adopting() ? find_heir(pipeline_id) : NULL;
 
 	return heir != NULL && tk_is_null(heir, "sent_lsn");
+}
+
+bool
+tk_find_inherited_names(const char *pipeline, char **prefix, char **progress_topic)
+{
+	static TkStatement find = {
+		"SELECT note ->> 'prefix', note ->> 'progress_topic' FROM kafka.relay_heir h, "
+		"kafka.relay_list_lost(name, 'pipeline') WHERE name = $1 AND is_current AND kafka.relay_awaits(h)",
+		1, {TEXTOID}, NULL
+	};
+	Datum		name = CStringGetTextDatum(pipeline);
+
+	if (!tk_is_adopting() || tk_execute(&find, &name, NULL, false) == 0)
+		return false;
+	*prefix = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
+	*progress_topic = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2);
+	return true;
 }
 
 bool

@@ -211,7 +211,7 @@ write_all(8);
 $relay = $old;
 like(try_sql($relay, $adopt), qr/WARNING:  the lost relay had the options \{"confirm": "disk"\}/,
 	'the call tells of other options');
-query($relay, try_sql($relay, $create) =~ /(SELECT kafka.forget_lost_pipeline.*)\.$/m);
+query($relay, try_sql($relay, $create) =~ /original, .*(SELECT kafka.forget_lost_pipeline.*)\.$/m);
 catch_up($relay);
 is(list_events(), '1 2 3 4 5 6 8', 'after a gap a relay sends what the slot has');
 like(list_warnings(), qr/outbox:skipped .* stored:skipped/, '... and warns of each table');
