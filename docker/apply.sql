@@ -129,7 +129,7 @@ SELECT coalesce(nullif(:'name', ''), 'relay') AS name,
 	jsonb_build_object('include', :'include', 'exclude', nullif(:'exclude', ''))
 		|| '{"follow": "name", "auto_repair": "all", "snapshot": "initial"}' AS defaults,
 	pg_temp.qualify_tables(pg_temp.parse_object('RELAY_OPTIONS', :'options')) AS given,
-	:'connector' AS connector, :'offset' AS start_offset,
+	:'adopt' = 'true' AS adopts, :'connector' AS connector, :'offset' AS start_offset,
 	NULL::jsonb AS options, jsonb '{}' AS first_options,
 	pg_temp.parse_object('RELAY_KAFKA_PROPERTIES', :'properties')
 		|| jsonb_build_object('bootstrap.servers', :'brokers') AS properties,
@@ -186,13 +186,24 @@ CREATE PROCEDURE pg_temp.choose_options() LANGUAGE sql AS $$
 		pg_temp.merge(defaults, pg_temp.merge(coalesce(pg_temp.recall() -> 'RELAY_CONNECTOR', '{}'), given)))
 $$;
 
+-- A pipeline that continues a lost one gets that one's transactional ids and progress topic.  So it needs no ACLs for
+-- new ones.  Nor may the log propose to grant the lost ones, which on a clone of the source are those of production.
+CREATE FUNCTION pg_temp.inherits_names() RETURNS boolean LANGUAGE sql AS $$
+	SELECT CASE WHEN EXISTS (TABLE kafka.relay)
+		THEN name IN (SELECT name FROM kafka.relay_heir h WHERE kafka.relay_awaits(h))
+		WHEN adopts THEN kafka.relay_finds_lost(name, source) ELSE false END
+	FROM wanted
+$$;
+
 -- Fails for the missing items that match a pattern, and logs that the messages of a connector would end.
 CREATE PROCEDURE pg_temp.check_pipeline(name name, options jsonb, items text) LANGUAGE plpgsql AS $$
 DECLARE
 	lacks text;
 	messages text;
 BEGIN
-	SELECT string_agg(shown, E'\n') FILTER (WHERE state = 'missing' AND item ~ items),
+	SELECT string_agg(shown, E'\n') FILTER (WHERE CASE WHEN state = 'missing' AND item ~ items
+			THEN CASE WHEN item ~ '^(transactional ids|topic .*[.]progress)$' THEN NOT pg_temp.inherits_names()
+				ELSE true END END),
 		min(shown) FILTER (WHERE item ^@ 'messages in topic ')
 	INTO lacks, messages
 	FROM kafka.check('events', name, options => options) c, concat_ws(E'\n', item || ': ' || c.found, hint) shown;

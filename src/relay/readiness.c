@@ -4,6 +4,8 @@
  */
 #include "postgres.h"
 
+#include "executor/spi.h"
+#include "fmgr.h"
 #include "lib/stringinfo.h"
 #include "utils/builtins.h"
 
@@ -12,6 +14,8 @@
 #include "relay/source.h"
 #include "server/subtransaction.h"
 #include "sql/api/idle_options.h"
+
+PG_FUNCTION_INFO_V1(tk_relay_finds_lost);
 
 /* Each row is something that the source lacks, with its remedy. */
 #define FIND_LACKS \
@@ -107,6 +111,31 @@ try_event_trigger(void *arg)
 	return true;
 }
 
+/* A slot in another database belongs to the original of this database, whose relay isn't lost. */
+static bool
+has_claimed_objects(TkSource *source, const TkRelay *relay)
+{
+	return tk_has_source_function(source, relay, "beat") &&
+		tk_ask_source(source, relay, "SELECT FROM kafka_relay_NAME.heartbeat WHERE NOT EXISTS ("
+					  "SELECT FROM pg_replication_slots WHERE slot_name = 'kafka_relay_NAME' "
+					  "AND database <> current_database())", TK_NO_ARGS).nrows > 0;
+}
+
+/* SQL: kafka.relay_finds_lost(relay name, source text) returns boolean */
+Datum
+tk_relay_finds_lost(PG_FUNCTION_ARGS)
+{
+	TkSource   *source;
+	bool		is_claimed;
+
+	SPI_connect();
+	source = tk_connect_source(text_to_cstring(PG_GETARG_TEXT_PP(1)), false, NULL);
+	is_claimed = has_claimed_objects(source, tk_make_relay(NameStr(*PG_GETARG_NAME(0))));
+	tk_close_source(source);
+	SPI_finish();
+	PG_RETURN_BOOL(is_claimed);
+}
+
 /* Has a relay claimed the objects at the source?  Raises an error if that relay can't be adopted. */
 static bool
 has_lost_relay(TkSource *source, const TkRelay *relay)
@@ -114,8 +143,7 @@ has_lost_relay(TkSource *source, const TkRelay *relay)
 	TkTextRows	user = tk_ask_source(source, relay, "SELECT active_pid FROM pg_replication_slots "
 									 "WHERE slot_name = 'kafka_relay_NAME' AND active", TK_NO_ARGS);
 
-	if (!tk_has_source_function(source, relay, "beat") ||
-		tk_ask_source(source, relay, "SELECT FROM kafka_relay_NAME.heartbeat", TK_NO_ARGS).nrows == 0)
+	if (!has_claimed_objects(source, relay))
 		return false;
 	if (user.nrows > 0)
 		ereport(ERROR,
@@ -150,8 +178,8 @@ check_name_is_free(TkSource *source, TkRelay *relay)
 				 errdetail("It has a replication slot, a schema or publications named \"%s\".", relay->prefix),
 				 tk_bool_at(found, 0, 0) ? errhint("Choose another name.") :
 				 errhint("If that relay is lost, add \"adopt\": true to the options, and this one goes on from its "
-						 "slot. Otherwise choose another name. To give up the changes that the slot has, run this in "
-						 "its database at the source: %s",
+						 "slot. Otherwise choose another name. On a clone of that relay's source, or to give up the "
+						 "changes that the slot has, run this in the source's database: %s",
 						 is_prepared ? tk_propose_release(relay) : tk_propose_removal(relay))));
 	return is_prepared || relay->adopts;
 }

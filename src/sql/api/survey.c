@@ -32,6 +32,7 @@
 #include "kafka/wire/kafka_markers.h"
 #include "kafka/wire/kafka_survey.h"
 #include "server/catalog/catalog.h"
+#include "server/catalog/handover.h"
 #include "server/catalog/warning_hints.h"
 #include "server/catalog/warnings.h"
 #include "server/options/option_values.h"
@@ -87,6 +88,7 @@ typedef struct Survey
 	TkPlannedPipeline plan;
 	const TkDefinition *namesake;	/* the pipeline that has this name already, or NULL */
 	TkState		state;			/* of plan.existing */
+	bool		is_heir;		/* it continues a lost pipeline, whose prefix and progress topic "state" has */
 	TkStartPoint *start;		/* NULL: it takes nothing over */
 	void		(*check) (struct Survey *s);	/* the one that is running */
 	TkCluster	cluster;
@@ -250,6 +252,8 @@ find_namesake(Survey *s)
 	at_home = d != NULL && tk_is_at_home(d->pipeline_id);
 	if (at_home && wants_stored && !d->dropping && has_privs_of_role(saved.user, d->owner))
 		tk_state_load(d, &s->state);
+	s->is_heir = d != NULL ? tk_is_heir(d->pipeline_id) :
+		tk_find_inherited_names(s->pipeline, &s->state.prefix, &s->state.progress_topic);
 	tk_end_privileged(&saved);
 	if (d == NULL || d->dropping || !wants_stored)
 		return;
@@ -773,6 +777,7 @@ look_at_kafka(Survey *s)
 {
 	TkKafkaError error;
 	const char *prefix = s->options->transactional_id_prefix != NULL ? s->options->transactional_id_prefix :
+	s->is_heir && s->state.prefix != NULL ? s->state.prefix :
 	s->state.exists ? tk_kept_prefix(&s->state) : tk_default_prefix();
 
 	if (!tk_cluster_open(&s->cluster, &error))
