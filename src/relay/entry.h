@@ -81,6 +81,7 @@ typedef struct TkRelayState
 	/* What the supervisor knows */
 	TkRelayTrouble trouble;
 	int64		answered_us;	/* when the source has last answered a heartbeat, by tk_now_us() */
+	uint32		accepted_s;		/* when the last heartbeat that the source has accepted was sent, in seconds */
 	TimestampTz sender_worked_at;	/* when a heartbeat has last found the walsender at work */
 	bool		has_contact;	/* the next three fields are known */
 	int64		clock_offset;	/* the source's clock minus ours */
@@ -134,6 +135,9 @@ extern void tk_unlock_relay_entry(void);
 
 /* Copies the state.  Returns false if there is no entry. */
 extern bool tk_read_relay_state(TkRelayState *state);
+
+/* Returns the state's accepted_s without a lock, or 0 if there is no entry. */
+extern uint32 tk_peek_accepted_time(void);
 
 /* Sets one field of the state, and wakes the supervisor if another process does so. */
 #define TK_SET_RELAY_STATE(field, value) \

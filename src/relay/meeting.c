@@ -28,9 +28,7 @@
  * whether anybody waits for the meeting's locks or snapshot.
  */
 #define LOOK_AT_READER \
-	"SELECT pg_current_wal_lsn(), coalesce((SELECT format('the prepared transaction %L', gid) FROM pg_prepared_xacts " \
-	"JOIN pg_locks ON transactionid = transaction WHERE pid = $1 AND NOT granted), " \
-	"'the open transaction of process ' || (pg_blocking_pids($1))[1]), " \
+	"SELECT pg_current_wal_lsn(), " TK_FIND_AWAITED ", " \
 	"EXISTS (SELECT FROM pg_locks WHERE NOT granted AND $1 = ANY (pg_blocking_pids(pid)))"
 
 #define READER_NAME "'kafka_relay_NAME reader'"

@@ -339,6 +339,7 @@ tk_send_heartbeat(void)
 {
 	MemoryContext caller = MemoryContextSwitchTo(heartbeat_context);
 	TimestampTz asked_at = GetCurrentTimestamp();
+	int64		asked_us = tk_now_us();
 	TkRelayState state;
 	TkRelayEntry *entry;
 	TkTextRows	answer;
@@ -358,6 +359,8 @@ tk_send_heartbeat(void)
 
 	entry = tk_lock_relay_entry();
 	entry->state.answered_us = tk_now_us();
+	if (tk_text_at(answer, 0, NUMBER) != NULL)
+		entry->state.accepted_s = (uint32) (asked_us / USECS_PER_SEC);
 	if (tk_bool_at(answer, 0, SENDER_WORKS))
 		entry->state.sender_worked_at = asked_at;
 	entry->state.has_contact = true;
