@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Clones qw(copy_disk);
 use Cwd qw(abs_path);
 use ExtensionObjects;
 use File::Basename qw(dirname);
@@ -385,6 +386,32 @@ subtest 'an adoption that 1.6 has begun' => sub {
 	});
 	await_new_source();
 	$_->stop foreach $relay, $source;
+};
+
+# The answers of 1.6 say nothing of heartbeats, so only its moving position shows that it runs. After a switch of the
+# WAL the clone's history seems to contain that position.
+subtest 'a clone of the source of a running relay of 1.6' => sub {
+	my $options = q(options => '{"store": false, "confirm": "kafka", "adopt": true}');
+
+	start_servers('cloned_source', '1.6');
+	query($source, 'CREATE TABLE t (id int PRIMARY KEY)');
+	create_relay($relay, $name, $source, $options);
+	create_pipeline($relay, $name, tables => ['t']);
+	catch_up($relay);
+	my $pid     = worker_pid($relay, $name);
+	my $clone   = copy_disk($source, 'clone');
+	my $staging = do { local $ENV{TK_SPEEDUP} = ''; new_relay('staging') };
+
+	$clone->start;
+	query($clone, 'SELECT pg_switch_wal(); INSERT INTO t VALUES (1)');
+	create_relay($staging, $name, $clone, $options);
+	like(try_sql($staging, "CALL kafka.create_pipeline('$name', 'kafka', '{t}')"),
+		qr/sends nothing yet, because the relay that it would replace still runs/, 'the pipeline of the clone waits');
+	query($source, 'INSERT INTO t VALUES (2)');
+	catch_up($relay);
+	is(worker_pid($relay, $name), $pid, "production's worker goes on");
+	is_deeply([ values_of('after.id', consume("$name.public.t")) ], [2], 'its topic has only its own row');
+	$_->stop foreach $staging, $clone, $relay, $source;
 };
 
 sub states_become
