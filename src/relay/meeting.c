@@ -13,6 +13,7 @@
 
 #include "relay/entry.h"
 #include "relay/meeting.h"
+#include "relay/ranges/reader.h"
 #include "relay/source.h"
 #include "relay/tap/apply_limit.h"
 #include "relay/watch.h"
@@ -98,6 +99,7 @@ tk_meet_source(const TkRelay *relay)
 	creates_slot = false;
 	reader = tk_connect_source(relay->conninfo, true, tk_watch_meeting);
 	(void) tk_ask_source(reader, relay, "SET application_name = " READER_NAME, TK_NO_ARGS);
+	tk_prove_server(reader, relay);
 	look_due_us = tk_deadline_in(TK_TICK_MS / 5);
 	patience_us = tk_deadline_in(PATIENCE_MS);
 	tk_set_gate(tk_parse_lsn(tk_text_at(tk_source_query(tk_control, "SELECT pg_current_wal_lsn()", TK_NO_ARGS), 0, 0)));

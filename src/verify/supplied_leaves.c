@@ -73,9 +73,14 @@ tk_set_supplied_apart(TkComparison *c, const List *members)
 	return others;
 }
 
+/* auto_repair tries again after an error, but would give up after a comparison without a verdict. */
 static bool
 may_go_on(TkComparison *c, TkSourceScan *scan)
 {
+	if (scan->refusal != NULL && c->request->automatic && !tk_is_silent(c->request))
+		ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg_internal("%s", scan->refusal)));
+	if (c->no_verdict == NULL)
+		c->no_verdict = scan->refusal;
 	c->outdated |= scan->is_outdated || tk_has_old_definition(c);
 	return !c->outdated && c->no_verdict == NULL;
 }
@@ -125,7 +130,7 @@ read_suspects(TkComparison *c)
 {
 	const TkItem *item = tk_next_sorted_item(c->suspect_rows);
 
-	while (item != NULL && !c->outdated)
+	while (item != NULL && !c->outdated && c->no_verdict == NULL)
 	{
 		Reading		reading = {c, find_scan(c, item->row.leaf)};
 		List	   *keys = take_keys(c->suspect_rows, &item);
@@ -154,16 +159,24 @@ check_estimate(const TkComparison *c, int64 rows)
 							 TK_SORT_KB(c));
 }
 
+/*
+ * A key is stale after two passes in a row without its row.  An index with a collation may skip rows, so one of these
+ * passes does without that index.
+ */
 static void
 read_all_ranges(TkComparison *c)
 {
+	bool		avoids_indexes = c->found.needs_whole_pass && !c->is_by_blocks;
 	int64		rows = 0;
 	ListCell   *lc;
 
+	c->is_by_blocks = false;
 	foreach(lc, c->scans)
 	{
 		TkSourceScan *scan = lfirst(lc);
 
+		scan->by_blocks = avoids_indexes && scan->has_collation;
+		c->is_by_blocks |= scan->by_blocks;
 		tk_source_scanner->plan(scan);
 		if (may_go_on(c, scan) && scan->key.n == 0)
 			c->no_verdict = tk_explain_lack_of_ranges(scan->leaf);

@@ -22,6 +22,13 @@ EXCEPTION WHEN insufficient_privilege OR feature_not_supported THEN
 	RETURN extract(epoch FROM pg_postmaster_start_time());
 END $$;
 
+-- Names this run of the server, and the database.  A clone, a standby and a restored server have other names.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.name_server() RETURNS text LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN (SELECT concat(extract(epoch FROM pg_postmaster_start_time()), ' ', oid) FROM pg_database
+		WHERE datname = current_database());
+END $$;
+
 -- Sends the next heartbeat, and returns its number.  NULL: these objects belong to another relay.  Only a catalog
 -- of version 1.4 reads "decoded".
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.beat(relay uuid) RETURNS bigint LANGUAGE plpgsql AS $$
@@ -31,7 +38,7 @@ BEGIN
 	UPDATE kafka_relay_NAME.heartbeat h SET number = number + 1 WHERE h.relay = beat.relay RETURNING number INTO sent;
 	IF FOUND THEN
 		PERFORM kafka_relay_NAME.send(jsonb_build_object('heartbeat', sent, 'at', clock_timestamp(),
-			'history', kafka_relay_NAME.name_history(),
+			'history', kafka_relay_NAME.name_history(), 'server', kafka_relay_NAME.name_server(),
 			'decoded', (SELECT total_txns FROM pg_stat_replication_slots WHERE slot_name = 'kafka_relay_NAME')));
 	END IF;
 	RETURN sent;

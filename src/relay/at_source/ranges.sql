@@ -10,6 +10,9 @@
 -- (tenant, id), these are the last tenant and the present tenant's last id.  "bounds" asks for "until" without its
 -- nulls.
 --
+-- "blocks" asks for at most "limit" rows in their physical order instead, without any index.  Its value is empty, or
+-- the place that the last such read has returned.  "Unsound indexes" in ../README says who asks for that.
+--
 -- To plan a query, PostgreSQL evaluates functions in the table's indexes, constraints and statistics.  CREATE INDEX
 -- doesn't wait for a reader's lock, so no check of the catalog excludes such functions.  They can undo SET ROLE, but
 -- they can't leave a SECURITY DEFINER function.  So the query runs in such a function of the table's owner.  That
@@ -22,13 +25,85 @@
 --
 -- The relay's role may lack the owner's rights.  So check_read() sees to it that this role gains none by the function.
 
+-- Returns the collations whose order a library's update can change in a key, also those of its fields and elements.
+-- For example, a key of type text COLLATE "C" has none.  "version" is the recorded one, or NULL if it is unknown.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_collations(relid oid, key jsonb, OUT id oid, OUT version text)
+RETURNS SETOF record LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	of_database oid := '"default"'::regcollation;
+BEGIN
+	RETURN QUERY
+	WITH RECURSIVE part (type, "collation") AS (
+		SELECT a.atttypid, k.collation
+		FROM jsonb_to_recordset(key) k (number smallint, "collation" oid)
+			JOIN pg_attribute a ON a.attrelid = relid AND a.attnum = k.number
+		UNION
+		SELECT i.* FROM part p, LATERAL (SELECT * FROM pg_type WHERE oid = p.type OFFSET 0) t, LATERAL (
+			SELECT greatest(t.typbasetype, t.typelem), p.collation WHERE t.typbasetype <> 0 OR t.typelem <> 0
+			UNION ALL
+			SELECT atttypid, attcollation FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0
+			UNION ALL
+			SELECT rngsubtype, rngcollation FROM pg_range WHERE t.oid IN (rngtypid, rngmultitypid)
+			UNION ALL
+			SELECT 0, of_database WHERE t.oid = 'jsonb'::regtype) i)
+	SELECT c.* FROM (SELECT DISTINCT "collation" FROM part WHERE "collation" <> 0) p, LATERAL (
+		SELECT oid, collversion FROM pg_collation
+		WHERE oid = p.collation AND (collprovider = 'i' OR collprovider = 'c' AND collcollate NOT IN ('C', 'POSIX'))
+		UNION ALL
+		SELECT of_database, j ->> 'datcollversion' FROM pg_database d, to_jsonb(d) j
+		WHERE p.collation = of_database AND datname = current_database() AND CASE coalesce(j ->> 'datlocprovider', 'c')
+			WHEN 'c' THEN datcollate NOT IN ('C', 'POSIX') WHEN 'i' THEN true END) c;
+END $$;
+
+-- Says that a collation of a key has another version than the recorded one.  The hint rebuilds all indexes, because
+-- the REFRESH makes PostgreSQL trust all of them.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_changed_collation(relid oid, key jsonb, OUT reason text, OUT hint text)
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	c record;
+	actual text;
+BEGIN
+	FOR c IN
+		SELECT *, id = '"default"'::regcollation AS is_default FROM kafka_relay_NAME.list_collations(relid, key)
+		WHERE version IS NOT NULL
+	LOOP
+		IF c.is_default THEN
+			actual := (SELECT pg_database_collation_actual_version(oid) FROM pg_database
+				WHERE datname = current_database());
+		ELSE
+			actual := pg_collation_actual_version(c.id);
+		END IF;
+		IF actual <> c.version THEN
+			reason := format('an index of table %s may skip rows, because collation %s has changed from version %s '
+				'to %s', relid::regclass, c.id::regcollation, c.version, actual);
+			hint := concat_ws(', and then ',
+				coalesce(hint, format('At the source, run REINDEX DATABASE CONCURRENTLY %I', current_database())),
+				CASE WHEN c.is_default THEN format('ALTER DATABASE %I REFRESH COLLATION VERSION', current_database())
+					ELSE format('ALTER COLLATION %s REFRESH VERSION', c.id::regcollation) END);
+		END IF;
+	END LOOP;
+	hint := hint || '.';
+END $$;
+
+-- Is volatile, so that the planner doesn't call it.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.refuse_index(relid oid) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+	RAISE 'an index of table % skips rows, as after an update of glibc or ICU without REINDEX', relid::regclass
+		USING ERRCODE = 'index_corrupted', HINT = format('Run REINDEX TABLE CONCURRENTLY %s.', relid::regclass);
+END $$;
+
 -- Returns the columns of a unique index that has each row, and whose equality is that of their types.  The result names
 -- no index, so it outlasts REINDEX.  NULL: there is no such index.  The replica identity comes first, because a DELETE
 -- has no other columns.
+--
+-- A cursor holds for one order, so the first column also has the "version" of the collations.  A preferred key of
+-- version 1.6 lacks that, and stays as it is.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_range_key(relid oid, preferred jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	chosen jsonb;
 BEGIN
-	RETURN (
+	chosen := (
 		SELECT key
 		FROM pg_index i, LATERAL (
 			SELECT jsonb_agg(jsonb_build_object('number', k.number, 'class', k.class::bigint,
@@ -45,8 +120,14 @@ BEGIN
 					WHERE conrelid = relid AND contype = 'n' AND NOT convalidated
 						AND conkey = ARRAY[a.attnum]))) c (key)
 		WHERE i.indrelid = relid AND i.indisunique AND i.indisvalid AND i.indimmediate AND i.indpred IS NULL
-		ORDER BY i.indisreplident DESC, i.indisprimary DESC, key = preferred DESC, i.indnkeyatts, key
+		ORDER BY i.indisreplident DESC, i.indisprimary DESC,
+			key = preferred #- '{0, version}' #- '{0, unsound}' DESC, i.indnkeyatts, key
 		LIMIT 1);
+	IF chosen = preferred THEN
+		RETURN chosen;
+	END IF;
+	RETURN jsonb_set_lax(chosen, '{0, version}', (SELECT to_jsonb(string_agg(version, ' ' ORDER BY id))
+		FROM kafka_relay_NAME.list_collations(relid, chosen)), true, 'return_target');
 END $$;
 
 -- Returns how a query names, types and compares each column of a key.  A type of an extension has its operators outside
@@ -128,9 +209,35 @@ BEGIN
 	END IF;
 END $$;
 
+-- Returns the query for a request with "blocks".  A place has a row's ctid, and the end of the table at the first read.
+-- With "rows" each row is followed by its place.  Otherwise the query checks the condition "is_indexed" for the key of
+-- each row, and returns the last place and the number of rows as its keys.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.compose_blocks(relid oid, request jsonb, key text, is_indexed text)
+RETURNS text LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	block_size integer := current_setting('block_size');
+	after tid := coalesce(nullif(split_part(request ->> 'blocks', ' ', 1), ''), '(0,0)');
+	until tid := coalesce(nullif(split_part(request ->> 'blocks', ' ', 2), ''),
+		format('(%s,0)', pg_relation_size(relid) / block_size));
+	scan text := format('FROM ONLY %s t WHERE (true OR array_eq(ARRAY[t.*], $1)) AND t.ctid > %L AND t.ctid < %L '
+		'LIMIT %s', relid::regclass, after, until, (request ->> 'limit')::integer);
+BEGIN
+	IF request ? 'rows' THEN
+		RETURN format('SELECT %s, concat(t.ctid, '' '', %L) %s',
+			(SELECT string_agg(term, ', ' ORDER BY number) FROM kafka_relay_NAME.list_read_columns(relid)), until, scan);
+	END IF;
+	RETURN format('SELECT count(*), ((max(ctid)::text::point)[0] - %s)::bigint * %s, '
+		'ARRAY[concat(max(ctid), '' '', %L), count(*)::text], NULL::bigint[] FROM (SELECT t.ctid, %s %s) a WHERE %s',
+		(after::text::point)[0], block_size, until, key, scan, is_indexed);
+END $$;
+
 -- Returns the query for a request.  A row that was asked for by its key is followed by that key, and has only nulls if
 -- it doesn't exist.  A range is read in one part for each column of the key, because a comparison of rows has only one
 -- operator and direction.
+--
+-- If the key has a collation, each part checks the order of its rows, up to the first one of the next range.  Its bound
+-- is applied only afterwards, because the index would stop at a misplaced row.  A row beyond the bound must not follow
+-- the last entry of the index.  If a key has no row, the order of some rows at its place is checked.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.compose_read(relid oid, request jsonb, witness regtype) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -138,6 +245,8 @@ DECLARE
 		WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped AND attgenerated = '');
 	scan text := format('SELECT %s FROM ONLY %s t WHERE (true OR array_eq(ARRAY[t.*], $1))', columns, relid::regclass);
 	size integer := request ->> 'limit';
+	is_checked boolean := EXISTS (SELECT FROM kafka_relay_NAME.list_collations(relid, request -> 'key'));
+	refusal text := format('kafka_relay_NAME.refuse_index(%s)', relid);
 	c record;
 	key text[];
 	asked text[];
@@ -148,6 +257,13 @@ DECLARE
 	bounds text[];
 	prefix text := '';
 	parts text[];
+	stop text;
+	stops text[];
+	ties text := 'true';
+	in_order text := 'lead(true) OVER () IS NULL';
+	nearby text;
+	renamed text[];
+	template text;
 	selection text;
 BEGIN
 	IF witness::oid IS DISTINCT FROM (SELECT typarray FROM pg_class JOIN pg_type t ON t.oid = reltype
@@ -170,24 +286,44 @@ BEGIN
 		bounds := bounds || format('coalesce(%L, (SELECT concat(t.%I) FROM (%s %s ORDER BY %s LIMIT 1) t))', bound,
 			c.name, scan, prefix, array_to_string(reversed, ', '));
 		parts := format('%s AND %s %s %L::%s', prefix, c.term, c.follows, request -> 'after' ->> c.place::integer - 1,
-				c.type)
-			|| CASE WHEN bound IS NULL THEN ''
-				ELSE format(' AND NOT %s %s %L::%s', c.term, c.follows, bound, c.type) END
-			|| parts;
-		prefix := format('%s AND %s %s %s::%s', prefix, c.term, c.equals, CASE WHEN request ? 'keys'
+			c.type) || parts;
+		stop := format('NOT %s %s %L::%s', c.term, c.follows, bound, c.type);
+		stops := CASE WHEN bound IS NULL THEN 'true' WHEN NOT is_checked THEN stop
+			ELSE format('CASE WHEN %s THEN true WHEN %s %s (SELECT %2$s FROM (%4$s %5$s ORDER BY %6$s LIMIT 1) t) '
+				'THEN %7$s END', stop, c.term, c.follows, scan, prefix, array_to_string(reversed, ', '), refusal) END
+			|| stops;
+		in_order := format('%s OR %s AND lead(%s) OVER () %s %3$s', in_order, ties, c.term, c.follows);
+		ties := format('%s AND lead(%s) OVER () %s %2$s', ties, c.term, c.equals);
+		nearby := coalesce(nearby, format('AND %s %s a.k1::%s', c.term, c.follows, c.type));
+		renamed := renamed || format('t.%I AS k%s', c.name, c.place);
+		prefix := format('%s AND %s %s %s::%s', prefix, c.term, c.equals, CASE WHEN request ?| '{keys, blocks}'
 			THEN 'a.k' || c.place ELSE quote_nullable(request -> 'after' ->> c.place::integer - 1) END, c.type);
 	END LOOP;
+
+	-- This takes a condition for the index, a limit, and a further condition.  No table has a column "xmin" of its own.
+	template := format(CASE WHEN is_checked
+		THEN '(SELECT * FROM (SELECT *, CASE WHEN %3$s THEN true ELSE %4$s END AS xmin '
+			'FROM (%1$s %%s ORDER BY %2$s LIMIT %%s + 1) t) t WHERE xmin AND %%s)'
+		ELSE '(%1$s %%s AND %%3$s ORDER BY %2$s LIMIT %%2$s)' END, replace(scan, '%', '%%'),
+		replace(array_to_string(ordering, ', '), '%', '%%'), replace(in_order, '%', '%%'), refusal);
 	IF request ? 'bounds' THEN
 		RETURN format('SELECT ARRAY[%s]', array_to_string(bounds, ', '));
+	ELSIF request ? 'blocks' THEN
+		RETURN kafka_relay_NAME.compose_blocks(relid, request, array_to_string(renamed, ', '),
+			format('coalesce((SELECT true FROM (%s %s LIMIT 1) t), %s)', scan, prefix, refusal));
 	ELSIF request ? 'keys' THEN
 		selection := format('unnest(%s) a (%s) %s JOIN LATERAL (%s %s OFFSET 0) t ON true',
 			array_to_string(slices, ', '), array_to_string(asked, ', '),
 			CASE WHEN request ? 'rows' THEN 'LEFT' END, scan, prefix);
+		IF is_checked AND request ? 'rows' THEN
+			selection := format('%s WHERE CASE WHEN num_nulls(t.%I) = 0 THEN true '
+				'ELSE (SELECT count(*) FROM %s t) >= 0 END', selection, c.name, format(template, nearby, 16, 'true'));
+		END IF;
+	ELSIF request ? 'after' THEN
+		SELECT format('(%s) t', string_agg(format(template, part, size, ending), ' UNION ALL ' ORDER BY place))
+		INTO selection FROM unnest(parts, stops) WITH ORDINALITY p (part, ending, place);
 	ELSE
-		SELECT format('(%s) t', string_agg(format('(%s %s ORDER BY %s LIMIT %s)', scan, part,
-			array_to_string(ordering, ', '), size), ' UNION ALL ' ORDER BY place))
-		INTO selection
-		FROM unnest(CASE WHEN request ? 'after' THEN parts ELSE '{""}' END) WITH ORDINALITY p (part, place);
+		selection := format(template, '', size, 'true') || ' t';
 	END IF;
 	IF request ? 'rows' THEN
 		RETURN format('SELECT %s %s FROM %s LIMIT %L',
@@ -205,7 +341,8 @@ END $$;
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_owners_functions() RETURNS SETOF oid LANGUAGE plpgsql STABLE AS $$
 BEGIN
 	RETURN QUERY SELECT oid FROM pg_proc WHERE pronamespace = 'kafka_relay_NAME'::regnamespace
-		AND proname IN ('check_read', 'compose_read', 'find_range_key', 'list_key_columns', 'list_read_columns');
+		AND proname IN ('check_read', 'compose_blocks', 'compose_read', 'find_range_key', 'list_collations',
+			'list_key_columns', 'list_read_columns', 'refuse_index');
 END $$;
 
 -- May the table's owner use all that a read by this key names?  Otherwise the table is read in one piece.
@@ -289,13 +426,33 @@ END $$;
 -- Says how the table can be read, and whether that must wait for a writer.  "horizon" in the result is later than all
 -- transactions that have written so far.  published: such a horizon from when the table was published.  forgotten: one
 -- from when the relay has lost track of the commits that it has applied, which may still wait for a standby.
+--
+-- Only a key with a collation has "index_files".  If a read has found an index unsound, the relay adds these files to
+-- the preferred key, and gets "unsound" until REINDEX has replaced them.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.plan_read(relid oid, preferred jsonb, published xid8, forgotten xid8)
 RETURNS jsonb LANGUAGE plpgsql AS $$
 DECLARE
 	key jsonb := kafka_relay_NAME.find_range_key(relid, preferred);
 	reader text := CASE WHEN kafka_relay_NAME.may_owner_read(relid, key) THEN kafka_relay_NAME.lend_reader(relid) END;
+	files text;
+	reason text;
+	hint text;
 BEGIN
+	IF reader IS NOT NULL AND EXISTS (SELECT FROM kafka_relay_NAME.list_collations(relid, key)) THEN
+		files := (SELECT string_agg(relfilenode::text, ' ' ORDER BY relfilenode)
+			FROM pg_index JOIN pg_class c ON c.oid = indexrelid WHERE indrelid = relid AND indisvalid);
+		SELECT * INTO reason, hint FROM kafka_relay_NAME.find_changed_collation(relid, key);
+		IF reason IS NULL AND files = preferred -> 0 ->> 'unsound' THEN
+			BEGIN
+				PERFORM kafka_relay_NAME.refuse_index(relid);
+			EXCEPTION WHEN index_corrupted THEN
+				GET STACKED DIAGNOSTICS reason = MESSAGE_TEXT, hint = PG_EXCEPTION_HINT;
+				hint := 'At the source: ' || hint;
+			END;
+		END IF;
+	END IF;
 	RETURN jsonb_strip_nulls(jsonb_build_object('key', CASE WHEN reader IS NOT NULL THEN key END, 'reader', reader,
+		'server', kafka_relay_NAME.name_server(), 'index_files', files, 'unsound', reason, 'hint', hint,
 		'horizon', pg_current_xact_id(), 'encoding', getdatabaseencoding(), 'has_bounds', true,
 		'grant', CASE WHEN reader IS NULL AND key IS NOT NULL THEN kafka_relay_NAME.propose_temporary(ARRAY[relid]) END,
 		'is_empty', CASE WHEN reader IS NULL THEN nullif(coalesce(pg_relation_size(relid), 0) = 0, false) END,
@@ -328,5 +485,6 @@ BEGIN
 		ELSE concat((SELECT string_agg(format('c%s %s', number, type), ', ' ORDER BY number)
 				FROM kafka_relay_NAME.list_read_columns(relid)),
 			(SELECT string_agg(format(', k%s text', n), '')
-				FROM generate_series(1, jsonb_array_length(request -> 'key')) n WHERE request ? 'keys')) END);
+				FROM generate_series(1, jsonb_array_length(request -> 'key')) n WHERE request ? 'keys'),
+			CASE WHEN request ? 'blocks' THEN ', place text' END) END);
 END $$;

@@ -37,6 +37,7 @@ typedef struct Fetch
 	Relation	copy;
 	Relation	index;
 	TkRanges   *ranges;
+	bool		may_skip;
 	Column	   *columns;
 	int			key_fields[INDEX_MAX_KEYS];
 	TupleTableSlot *batch[BATCH_ROWS];
@@ -178,7 +179,14 @@ store_row(Fetch *fetch, char **fields, int ncolumns, bool by_keys)
 
 		fill_slot(fetch, slot, fields + ncolumns, fetch->key_fields, fetch->ranges->nkeys);
 		while ((holder = tk_find_holder(fetch->copy, fetch->ranges->index, ExecCopySlotHeapTuple(slot))) != NULL)
+		{
+			if (fetch->may_skip && fields[fetch->key_fields[0]] == NULL)
+			{
+				tk_note_key(fetch->copy, fetch->ranges, holder, TK_KEY_MOVED);
+				break;
+			}
 			tk_delete_quietly(fetch->copy, holder);
+		}
 	}
 	if (fields[fetch->key_fields[0]] != NULL)
 	{
@@ -197,9 +205,9 @@ store_row(Fetch *fetch, char **fields, int ncolumns, bool by_keys)
 }
 
 TkFetched
-tk_store_fetched_rows(Oid copy, List *columns, bool by_keys, copy_data_source_cb read)
+tk_store_fetched_rows(Oid copy, List *columns, bool by_keys, bool may_skip, copy_data_source_cb read)
 {
-	Fetch		fetch = {.copy = table_open(copy, NoLock)};
+	Fetch		fetch = {.copy = table_open(copy, NoLock),.may_skip = may_skip};
 	CopyFromState input = BeginCopyFrom(NULL, fetch.copy, NULL, NULL, false, read, columns, NIL);
 	TkFetched	fetched = {0};
 	StringInfo	keys = makeStringInfo();

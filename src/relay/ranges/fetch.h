@@ -19,9 +19,10 @@ typedef struct TkFetched
 
 /*
  * Reads these columns (String) in COPY's text format, and replaces the rows with their keys.  by_keys: each row is
- * followed by the key that was asked for, whose row goes in any case.  The caller has locked the copy.
+ * followed by the key that was asked for, whose row goes even if the source has found none.  may_skip: the source's
+ * index may be unsound, so such a row stays, and is noted for a comparison.  The caller has locked the copy.
  */
-extern TkFetched tk_store_fetched_rows(Oid copy, List *columns, bool by_keys, copy_data_source_cb read);
+extern TkFetched tk_store_fetched_rows(Oid copy, List *columns, bool by_keys, bool may_skip, copy_data_source_cb read);
 
 /* The row and the current memory context last only for the call. */
 typedef void (*TkTakeRow) (HeapTuple row, void *arg);

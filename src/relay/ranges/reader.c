@@ -4,6 +4,7 @@
  */
 #include "postgres.h"
 
+#include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 
@@ -12,12 +13,19 @@
 #include "relay/ranges/reader.h"
 #include "relay/source.h"
 #include "relay/watch.h"
+#include "server/catalog/members.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/read_rate.h"
 #include "server/subtransaction.h"
 
 /* The supervisor has other duties, so it gives up a turn that the stream has not passed after this time. */
 #define STREAM_PATIENCE_MS 90000
+
+/* No plan has a key with this mark, so the ranges begin anew.  See plan_read() in ../at_source/ranges.sql. */
+#define MARK_CURSORS(table) \
+	"UPDATE kafka." table " SET source_key = jsonb_set(source_key, '{0, unsound}', " \
+	"coalesce($2::jsonb -> 'index_files', source_key #> '{0, unsound}', 'true')) " \
+	"WHERE \"table\" = $1::oid AND coalesce($2::jsonb ? 'index_files', true)"
 
 static MemoryContext round_context;
 static MemoryContext reader_context;
@@ -82,6 +90,43 @@ tk_map_planned_key(const TkRead *read)
 	return key;
 }
 
+static bool
+is_server_of_heartbeat(const char *server)
+{
+	return tk_relay_query("SELECT FROM kafka.relay WHERE heartbeat ->> 'server' IS NOT DISTINCT FROM $1",
+						  TK_ARGS(server)).nrows > 0;
+}
+
+/*
+ * Each heartbeat in the stream names the server that has written it.  After a restart of the source only the next one
+ * has the new name, so the supervisor waits for that.  Other processes do so before they try again.
+ */
+static void
+require_server(const TkRelay *relay, const char *server)
+{
+	if (is_server_of_heartbeat(server))
+		return;
+	if (tk_control != NULL && !tk_await_stream(relay))
+		tk_raise_changed();
+	if (!is_server_of_heartbeat(server))
+		ereport(ERROR,
+				(errcode(TK_OTHER_SERVER),
+				 errmsg("the connection string now leads to another server than the one whose changes the relay gets"),
+				 errhint("Let its host name lead only to the source's primary, or CALL kafka.alter_relay(%s, "
+						 "source => '<connection string>').", quote_literal_cstr(relay->name))));
+}
+
+void
+tk_prove_server(TkSource *source, const TkRelay *relay)
+{
+	TkTextRows	named = tk_ask_source(source, relay, "SELECT WHERE to_regproc('kafka_relay_NAME.name_server') "
+									  "IS NOT NULL", TK_NO_ARGS);
+
+	if (named.nrows > 0)
+		named = tk_ask_source(source, relay, "SELECT kafka_relay_NAME.name_server()", TK_NO_ARGS);
+	require_server(relay, tk_text_at(named, 0, 0));
+}
+
 const char *
 tk_plan_read(TkRead *read, const char *preferred, const char *published)
 {
@@ -89,10 +134,16 @@ tk_plan_read(TkRead *read, const char *preferred, const char *published)
 
 	(void) tk_collect_applied();
 	read->gaps = tk_count_applied_gaps();
-	plan = tk_ask_source(read->source, read->doubt->relay, "SELECT p, p ->> 'horizon', p ->> 'writer' FROM "
+	plan = tk_ask_source(read->source, read->doubt->relay, "SELECT p, p ->> 'horizon', p ->> 'writer', "
+						 "p ->> 'server', p ->> 'unsound', p ->> 'hint' FROM "
 						 "kafka_relay_NAME.plan_read($1, $2, $3, coalesce($4, pg_current_xact_id())) p",
 						 TK_ARGS(read->doubt->source_oid, preferred, published,
 								 read->gaps == known_gaps ? forgotten : NULL));
+	require_server(read->doubt->relay, tk_text_at(plan, 0, 3));
+	if (tk_text_at(plan, 0, 4) != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INDEX_CORRUPTED),
+				 errmsg_internal("%s", tk_text_at(plan, 0, 4)), errhint("%s", tk_text_at(plan, 0, 5))));
 	if (read->gaps != known_gaps)
 		strlcpy(forgotten, tk_text_at(plan, 0, 1), sizeof(forgotten));
 	known_gaps = read->gaps;
@@ -100,15 +151,29 @@ tk_plan_read(TkRead *read, const char *preferred, const char *published)
 	return tk_text_at(plan, 0, 2);
 }
 
+/* The table's owner may have altered the session's function, and a new connection may reach the right server. */
 bool
 tk_attempt_read(bool (*step) (void *arg), TkRead *read)
 {
-	read->doubt->error = tk_try_subtransaction(step, read);
-	if (read->doubt->error != NULL && read->doubt->error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE)
-		tk_close_source(read->source);	/* the table's owner may have altered the session's function */
-	else if (read->doubt->error != NULL)
+	const ErrorData *error = read->doubt->error = tk_try_subtransaction(step, read);
+
+	if (error == NULL)
+		return true;
+	if (error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE || error->sqlerrcode == TK_OTHER_SERVER ||
+		error->sqlerrcode == ERRCODE_READ_ONLY_SQL_TRANSACTION)
+		tk_close_source(read->source);
+	else
 		tk_abort_at_source(read->source);
-	return read->doubt->error == NULL;
+	return false;
+}
+
+/* An unsound index may have skipped rows before any cursor of the table. */
+static void
+void_cursors(const TkRead *read)
+{
+	(void) tk_relay_query(MARK_CURSORS("relay_range"), TK_ARGS(read->doubt->copy_oid, read->plan));
+	if (OidIsValid(tk_own_table("relay_supply")))
+		(void) tk_relay_query(MARK_CURSORS("relay_supply"), TK_ARGS(read->doubt->copy_oid, read->plan));
 }
 
 /* A value may have a label that the stream has not brought yet, so only its second failure counts. */
@@ -117,6 +182,8 @@ tk_postpone_read(const TkRead *read)
 {
 	int			code = read->doubt->error->sqlerrcode;
 
+	if (code == ERRCODE_INDEX_CORRUPTED)
+		void_cursors(read);
 	tk_postpone_doubt(read->doubt,
 					  (ERRCODE_TO_CATEGORY(code) == ERRCODE_DATA_EXCEPTION && !read->doubt->was_postponed) ||
 					  code == ERRCODE_UNDEFINED_TABLE || code == ERRCODE_UNDEFINED_SCHEMA ||

@@ -35,9 +35,14 @@ extern TkSupplyKey tk_map_planned_key(const TkRead *read);
 
 /*
  * Sets read->plan.  Returns the transaction for which the read must wait, or NULL.  The arguments are those of
- * plan_read() in ../at_source/ranges.sql, and may be NULL.
+ * plan_read() in ../at_source/ranges.sql, and may be NULL.  Raises index_corrupted if the table's index is unsound, and
+ * TK_OTHER_SERVER like the next function.
  */
 extern const char *tk_plan_read(TkRead *read, const char *preferred, const char *published);
+
+/* Raises this error unless the connection leads to the server and database from which the stream comes. */
+#define TK_OTHER_SERVER ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE
+extern void tk_prove_server(TkSource *source, const TkRelay *relay);
 
 /* Runs a step with the read as its argument.  After an error it returns false, and the second function must follow. */
 extern bool tk_attempt_read(bool (*step) (void *arg), TkRead *read);

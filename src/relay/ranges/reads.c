@@ -29,15 +29,19 @@
  * silent, the source releases both by itself.  A single row may take any time.
  */
 #define BEGIN_READ \
-	"BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ; SET LOCAL lock_timeout = 100; " \
+	"BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ; %s SET LOCAL lock_timeout = 100; " \
 	"SET LOCAL idle_in_transaction_session_timeout = '10s'; SET LOCAL enable_seqscan = off; " \
 	"SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL work_mem = '32MB'; " \
-	"LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; " \
+	"SET LOCAL enable_tidscan = on; SET LOCAL enable_indexscan = on; LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; " \
 	"SELECT b.snapshot, b.digests, b.call, b.rest, q -> 'until' @> 'null', " \
 	"set_config('statement_timeout', CASE q ->> 'limit' WHEN '1' THEN '0' ELSE '750' END, true) " \
 	"FROM (VALUES (%s::jsonb)) v (q), %s.begin_read(%s, %s::jsonb ->> 'reader', q) b"
 
-/* The columns of that statement */
+#define HAS_DIGESTS \
+	"SELECT jsonb_object_agg(concat(d ->> 'is', d ->> 'oid'), d -> 'digest') = $2 " \
+	"FROM kafka_relay_NAME.describe_table($1) d"
+
+/* The columns of BEGIN_READ */
 enum
 {
 	SNAPSHOT, DIGESTS, CALL, REST_OF_CALL, LACKS_BOUNDS
@@ -66,6 +70,15 @@ find_bounds(TkRead *read, const char *call)
 	read->request = tk_text_at(tk_source_query(read->source, sql, TK_ARGS(read->request)), 0, 0);
 }
 
+/* A meeting's snapshot is older than the read's lock, and a query goes by the table's present columns and file. */
+static bool
+has_changed_since_meeting(const TkRead *read)
+{
+	return read->meeting != NULL &&
+		!tk_bool_at(tk_ask_source(tk_control, read->doubt->relay, HAS_DIGESTS,
+								  TK_ARGS(read->doubt->source_oid, read->digests)), 0, 0);
+}
+
 /* Returns the answer of begin_read(), in a transaction that sees the first "applied" transactions of the relay. */
 static TkTextRows
 begin_read(TkRead *read, int applied)
@@ -73,8 +86,10 @@ begin_read(TkRead *read, int applied)
 	static int	patience_ms = LEAST_PATIENCE_MS;
 	int64		deadline = tk_deadline_in(patience_ms);
 	const char *request = read->asked == NULL ? read->request : psprintf("{\"keys\": \"\", %s", read->request + 1);
-	const char *sql = psprintf(BEGIN_READ, read->doubt->name, quote_literal_cstr(request), read->doubt->relay->prefix,
-							   read->doubt->source_oid, quote_literal_cstr(read->plan));
+	const char *import = read->meeting == NULL ? "" :
+	psprintf("SET TRANSACTION SNAPSHOT %s;", quote_literal_cstr(read->meeting));
+	const char *sql = psprintf(BEGIN_READ, import, read->doubt->name, quote_literal_cstr(request),
+							   read->doubt->relay->prefix, read->doubt->source_oid, quote_literal_cstr(read->plan));
 
 	for (;;)
 	{
@@ -84,7 +99,7 @@ begin_read(TkRead *read, int applied)
 		read->took_ms = (begun_us - tk_now_us()) / 1000;
 		read->seen = DirectFunctionCall1(pg_snapshot_in, CStringGetDatum(tk_text_at(begun, 0, SNAPSHOT)));
 		read->digests = tk_text_at(begun, 0, DIGESTS);
-		if (read->gaps != tk_count_applied_gaps())
+		if (read->gaps != tk_count_applied_gaps() || has_changed_since_meeting(read))
 			tk_raise_changed();
 		if (tk_sees_applied(read->seen, applied))
 		{
@@ -139,6 +154,7 @@ void
 tk_fetch_rows(TkRead *read)
 {
 	Oid			copy = read->doubt->table.copy;
+	bool		may_skip = tk_bool_at(tk_relay_query("SELECT $1::jsonb ? 'may_skip'", TK_ARGS(read->request)), 0, 0);
 	TkTextRows	begun;
 	TkFetched	fetched;
 	List	   *columns;
@@ -153,7 +169,7 @@ tk_fetch_rows(TkRead *read)
 	fetching = read;
 	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(read, begun)));
 	PushActiveSnapshot(GetTransactionSnapshot());
-	fetched = tk_store_fetched_rows(copy, columns, read->asked != NULL, read_text);
+	fetched = tk_store_fetched_rows(copy, columns, read->asked != NULL, may_skip, read_text);
 	PopActiveSnapshot();
 	tk_count_read_bytes(read->bytes, begun_us);
 	TK_FAILPOINT(RELAY_RANGE_FETCHED);

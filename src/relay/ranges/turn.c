@@ -5,6 +5,8 @@
  * ../receiver/ranges.sql chooses the steps.  A turn ends when the stream has passed all its reads, so the stream is
  * never more than one turn behind because of a copy.  Only then are the reads concluded.  Whatever interrupts a turn,
  * the next one repeats its steps.
+ *
+ * A row can change its key faster than turns follow it.  The last steps of such a table are made at a meeting.
  */
 #include "postgres.h"
 
@@ -15,6 +17,7 @@
 #include "utils/xid8.h"
 
 #include "relay/copy_rows.h"
+#include "relay/meeting.h"
 #include "relay/ranges/applied.h"
 #include "relay/ranges/reader.h"
 #include "relay/ranges/turn.h"
@@ -44,6 +47,11 @@
 
 #define FIND_POSTPONED \
 	"SELECT FROM kafka.relay_table WHERE doubt IS NOT NULL AND retry_at IS NOT NULL AND failure IS NULL LIMIT 1"
+
+/* See ../receiver/ranges.sql.  If the meeting fails, ordinary steps come before the next one. */
+#define CHASES "\"table\" = $1::oid AND sizes -> 'chase' >= '1'"
+#define IS_CHASING "SELECT FROM kafka.relay_range WHERE " CHASES
+#define END_CHASE "UPDATE kafka.relay_range SET sizes = sizes - 'chase' WHERE " CHASES
 
 static bool has_functions;
 
@@ -250,6 +258,73 @@ conclude_step(TkRead *read, bool has_passed)
 	tk_commit_step();
 }
 
+static bool
+choose_next_step(void *arg)
+{
+	tk_watch_meeting();
+	choose_step((TkRead *) arg);
+	return true;
+}
+
+/* Makes the steps for all noted keys in the snapshot of a meeting.  The stream waits, so no further row moves. */
+static void
+settle_at_meeting(const TkRead *last)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	MemoryContext context = AllocSetContextCreate(caller, "relay keys", ALLOCSET_DEFAULT_SIZES);
+	bool		has_keys = true;
+
+	MemoryContextSwitchTo(context);
+	while (has_keys)
+	{
+		TkRead		read = {.doubt = last->doubt,.source = last->source,.plan = last->plan,.gaps = last->gaps};
+
+		read.meeting = last->meeting;
+		has_keys = tk_attempt_read(choose_next_step, &read) && read.asked != NULL;
+		if (has_keys && is_step(&read, "fetch"))
+			(void) tk_attempt_read(fetch_rows, &read);
+		else if (has_keys && tk_attempt_read(list_hashes, &read))
+			(void) tk_attempt_read(compare_hashes, &read);
+		conclude_step(&read, true);
+		has_keys &= read.doubt->error == NULL && !is_step(&read, "settle");
+		MemoryContextReset(context);
+	}
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(context);
+}
+
+static bool
+export_meeting(void *arg)
+{
+	TkRead	   *read = (TkRead *) arg;
+	TkSource   *meeting = tk_meet_source(read->doubt->relay);
+
+	if (meeting != NULL)
+		read->meeting = tk_text_at(tk_source_query(meeting, "SELECT pg_export_snapshot()", TK_NO_ARGS), 0, 0);
+	return true;
+}
+
+/* A meeting would wait for a long transaction at the source, so the chase goes on while there is one. */
+static void
+end_chase(TkRead *read)
+{
+	const ErrorData *error;
+
+	if (read->doubt->error != NULL || tk_relay_query(IS_CHASING, TK_ARGS(read->doubt->copy_oid)).nrows == 0 ||
+		!tk_is_source_calm())
+		return;
+	(void) tk_relay_query(END_CHASE, TK_ARGS(read->doubt->copy_oid));
+	tk_commit_step();
+	if ((error = tk_try_subtransaction(export_meeting, read)) != NULL)
+		ereport(LOG,
+				(errmsg("relay \"%s\" could not hold its stream to read the rows of table %s that keep moving: %s",
+						read->doubt->relay->name, read->doubt->name, error->message)));
+	held_applied = tk_collect_applied();
+	if (read->meeting != NULL)
+		settle_at_meeting(read);
+	tk_end_meeting();
+}
+
 static void
 note_snapshot(Datum seen)
 {
@@ -329,6 +404,8 @@ tk_take_turn(const TkRelay *relay)
 		if (read->seen != (Datum) 0)
 			note_snapshot(read->seen);
 		conclude_step(read, has_passed);
+		if (has_passed)
+			end_chase(read);
 	}
 	XLogFlush(XactLastCommitEnd);
 	log_progress(relay);

@@ -111,6 +111,10 @@ DECLARE
 	sums record;
 	found record;
 BEGIN
+	IF request ? 'blocks' THEN
+		verdict := jsonb_build_object('checked_to', keys[1], 'rows', keys[2]::integer);
+		RETURN;
+	END IF;
 	verdict := jsonb_build_object('rows', listed, 'last', ARRAY(SELECT unnest(keys[listed:listed])));
 
 	-- Usually the copy's next rows are just the listed ones, which a sum shows in a third of the time.
@@ -150,6 +154,11 @@ BEGIN
 		key.asked, format(key.slices, '$1'), text_of_row, copy, key.has_asked_key, candidates)
 	INTO found USING keys, hashes, (request ->> 'keys')::text[], is_asked OR is_last, size;
 
+	-- That the source's index lacks a key proves nothing until the index is known to have all rows.
+	IF is_asked AND found.unmatched IS NOT NULL AND request ? 'may_skip' THEN
+		verdict := '{"needs_check": true}';
+		RETURN;
+	END IF;
 	differing := found.differing || CASE WHEN is_asked THEN found.unmatched END;
 	suspects := CASE WHEN NOT is_asked THEN found.unmatched END;
 	verdict := verdict || jsonb_strip_nulls(jsonb_build_object(

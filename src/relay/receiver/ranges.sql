@@ -2,7 +2,12 @@
 --	  Decides what the next step of a copy or comparison by ranges is, and stores the result of a step.
 --
 -- ../ranges/turn.c calls these functions.  kafka.relay_range has the cursors, and kafka.relay_key the keys that need a
--- step of their own.
+-- step of their own.  Beside what sizes.sql says, the column "sizes" has these results of the earlier steps:
+--
+--	 checked_to		 the place up to which the source's index has been checked; see "Unsound indexes" in ../README
+--	 is_sound		 that check has ended
+--	 key_steps		 the steps for keys since the last range
+--	 chase			 grows with each step after the last range; at 1 the next steps are made at a meeting
 
 -- Begins anew if the copy has a newer doubt, or the source reads by another key.  An index that is made here is not
 -- unique, so it changes no record's key.
@@ -106,10 +111,11 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_keep_bounds(jsonb) IS 'internal: where the next range of a table ends at the latest';
 
--- Returns the next step: begin, choose, wait, settle, or one of the five reads.  The request for a read is as in
+-- Returns the next step: begin, choose, wait, settle, or one of the six reads.  The request for a read is as in
 -- ../at_source/ranges.sql.  Its keys come apart from it, with the names of their notes.  Suspects go first, because a
 -- fill would overwrite their rows.  Other keys wait until a step is worth it.  The keys of rows that have moved are
--- compared rather than fetched, because the rows that move during a fetch would need another one, without end.
+-- compared rather than fetched, because the rows that move during a fetch would need another one, without end.  A range
+-- follows after eight steps for keys, however many notes the tap writes.
 CREATE FUNCTION kafka.relay_choose_step(copy regclass, plan jsonb, most_bytes bigint, OUT step text, OUT request jsonb,
 	OUT keys text[], OUT notes text[])
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
@@ -128,12 +134,15 @@ BEGIN
 		step := 'wait';
 	ELSIF r.is_fill IS NULL THEN
 		step := 'choose';
+	ELSIF r.sizes ? 'checked_to' AND NOT r.sizes ? 'is_sound' THEN
+		step := 'compare blocks';
 	ELSE
 		-- A large UPDATE can leave millions of notes, so a step must read only the first ones.
 		SELECT q.kind INTO queued FROM unnest('{c, f, m}'::"char"[]) q (kind),
 			LATERAL (SELECT count FROM kafka.relay_key k WHERE "table" = copy AND k.kind = q.kind LIMIT 1000) n
 		WHERE NOT (q.kind = 'm' AND r.has_right_moves)
-		GROUP BY 1 HAVING q.kind = 'c' OR is_through OR sum(count) >= 1000 ORDER BY 1 LIMIT 1;
+		GROUP BY 1 HAVING q.kind = 'c' OR is_through OR sum(count) >= 1000 AND r.sizes -> 'key_steps' < '8'
+		ORDER BY 1 LIMIT 1;
 		step := CASE WHEN queued = 'c' THEN 'compare keys' WHEN queued = 'f' THEN 'fetch keys'
 			WHEN queued = 'm' THEN 'compare moved keys'
 			WHEN is_through THEN 'settle' WHEN r.is_fill THEN 'fetch range' ELSE 'compare range' END;
@@ -145,8 +154,12 @@ BEGIN
 	size := kafka.relay_choose_size(r.sizes, step, 100000, most_bytes);
 	request := jsonb_strip_nulls(jsonb_build_object('key', r.source_key, 'limit', size,
 		'rows', nullif(step ~ 'fetch', false), 'in_utf8', nullif(plan ->> 'encoding' <> getdatabaseencoding(), false),
-		'after', CASE WHEN step ~ 'range' THEN r.read_to END));
-	IF step ~ 'range' THEN
+		'after', CASE WHEN step ~ 'range' THEN r.read_to END,
+		'may_skip', nullif(plan ? 'index_files' AND NOT r.sizes ? 'is_sound', false)));
+	IF step ~ 'blocks' THEN
+		request := request || jsonb_build_object('blocks', r.sizes -> 'checked_to');
+		RETURN;
+	ELSIF step ~ 'range' THEN
 		request := request || kafka.relay_request_bounds(plan, r.read_until);
 		RETURN;
 	END IF;
@@ -171,7 +184,7 @@ BEGIN
 		notes := notes || note.name;
 		size := size - note.count;
 		IF size <= 0 OR cardinality(notes) >= 2000 THEN
-			request := request || CASE WHEN size <= 0 THEN '{"is_full": true}' ELSE '{}' END::jsonb;
+			request := request || jsonb_build_object('is_full', size <= 0, 'has_more', true);
 			RETURN;
 		END IF;
 	END LOOP;
@@ -214,7 +227,14 @@ DECLARE
 	size integer := outcome ->> 'limit';
 	count integer := outcome ->> 'rows';
 	advance integer := CASE WHEN step ~ 'range' THEN count ELSE 0 END;
+	work integer := greatest(count, cardinality(notes), 1);
 BEGIN
+	-- The same step is repeated when the index has been checked.
+	IF outcome ? 'needs_check' THEN
+		UPDATE kafka.relay_range SET sizes = sizes || '{"checked_to": ""}' WHERE "table" = copy;
+		RETURN false;
+	END IF;
+
 	-- A row that has moved may have taken the TOASTed values of a newer one, which is no fault of the copy.
 	outcome := outcome - CASE WHEN step ~ 'moved' THEN '{difference, had_wrong_rows}' ELSE '{}' END::text[];
 
@@ -232,7 +252,14 @@ BEGIN
 		is_swept = is_swept OR outcome @> '{"is_swept": true}',
 		had_wrong_rows = had_wrong_rows OR outcome @> '{"had_wrong_rows": true}',
 		published = NULL,
-		sizes = kafka.relay_adapt_sizes(sizes, outcome),
+		sizes = kafka.relay_adapt_sizes(sizes, CASE WHEN step ~ 'blocks' THEN outcome - 'bytes' ELSE outcome END)
+			|| jsonb_strip_nulls(jsonb_build_object(
+				'checked_to', outcome -> 'checked_to', 'is_sound', nullif(step ~ 'blocks' AND count < size, false),
+				'key_steps', CASE WHEN step ~ 'keys' THEN coalesce((sizes -> 'key_steps')::integer, 0) + 1 ELSE 0 END,
+
+				-- It takes eight steps that have had all notes, or four times as many keys as there are rows.
+				'chase', CASE WHEN step ~ 'keys' AND is_read AND is_swept THEN coalesce((sizes -> 'chase')::float8, 0)
+					+ work / greatest(8.0 * work, CASE WHEN outcome ? 'has_more' THEN 4 * rows_done END) END)),
 		rows_done = rows_done + advance,
 		rows_written = rows_written + CASE WHEN step ~ 'fetch' THEN count ELSE 0 END,
 		(recent_rows, recent_seconds, stepped_at) = (

@@ -43,7 +43,7 @@ typedef struct TkScanCursor
 {
 	char	   *plan;
 	char	   *source_key;
-	char	   *place;			/* "after" and "until" of the next request */
+	char	   *place;			/* "after" and "until" of the next request, or its "blocks" */
 	char	   *sizes;			/* see ../receiver/sizes.sql */
 	int64		gaps;
 }			TkScanCursor;
@@ -111,7 +111,7 @@ check_scan(TkSourceScan *scan)
 	scan->is_outdated |= copy == NULL || !DatumGetBool(tk_get_value(copy, "is_supplied")) ||
 		!tk_is_null(copy, "doubt") || !tk_is_null(copy, "obstacle") ||
 		scan->doubts != DatumGetInt64(tk_get_value(copy, "doubts"));
-	return scan->is_outdated ? NULL : tk_get_text(copy, "failure");
+	return scan->is_outdated ? NULL : scan->refusal != NULL ? scan->refusal : tk_get_text(copy, "failure");
 }
 
 static void
@@ -156,11 +156,13 @@ make_plan(TkSourceScan *scan, TkRead *read)
 				 errmsg("a read of table %s waits for %s at the source", tk_qualified_name(scan->leaf), writer)));
 	key = tk_map_planned_key(read);
 	found = tk_relay_query("SELECT p -> 'key', p -> 'rows', coalesce($2::jsonb, kafka.relay_request_bounds(p, NULL)), "
-						   "coalesce(p -> 'key', 'null') <> $3::jsonb FROM (VALUES ($1::jsonb)) v (p)",
+						   "coalesce(p -> 'key', 'null') <> $3::jsonb, p ? 'index_files' "
+						   "FROM (VALUES ($1::jsonb)) v (p)",
 						   TK_ARGS(read->plan, cursor->place, cursor->source_key));
 	scan->is_outdated |= tk_bool_at(found, 0, 3) || (scan->is_planned && memcmp(&key, &scan->key, sizeof(key)) != 0);
 	scan->is_planned = true;
 	scan->key = key;
+	scan->has_collation = tk_bool_at(found, 0, 4);
 	scan->rows = tk_int_at(found, 0, 1);
 	keep_text(&cursor->plan, read->plan);
 	keep_text(&cursor->source_key, tk_text_at(found, 0, 0));
@@ -217,8 +219,17 @@ parse_rows(Step *step, const TkRead *read, Relation copy, StringInfo text)
 	return keys;
 }
 
+/* In a read by blocks each line ends with the place of its row. */
+static char *
+request_next_blocks(const StringInfoData *text)
+{
+	const char *place = strrchr(text->data, '\t') + 1;
+
+	return psprintf("{\"blocks\": \"%.*s\"}", (int) strcspn(place, "\n"), place);
+}
+
 static void
-move_cursor(Step *step, const TkRead *read, const List *keys)
+move_cursor(Step *step, const TkRead *read, const List *keys, const StringInfoData *text)
 {
 	TkScanCursor *cursor = step->scan->cursor;
 	TkTextRows	next;
@@ -234,7 +245,7 @@ move_cursor(Step *step, const TkRead *read, const List *keys)
 								  keys != NIL ? llast(keys) : NULL));
 	keep_text(&cursor->sizes, tk_text_at(next, 0, 0));
 	if (step->is_full && step->asked == NIL)
-		keep_text(&cursor->place, tk_text_at(next, 0, 1));
+		keep_text(&cursor->place, step->scan->by_blocks ? request_next_blocks(text) : tk_text_at(next, 0, 1));
 }
 
 /* The locks are not awaited, because a deadlock could end the apply worker. */
@@ -260,7 +271,7 @@ read_rows(Step *step, TkRead *read)
 	MemoryContextSwitchTo(step->context);
 	PopActiveSnapshot();
 	table_close(copy, NoLock);
-	move_cursor(step, read, keys);
+	move_cursor(step, read, keys, text);
 }
 
 /* Returns false, so that the locks are released. */
@@ -271,7 +282,7 @@ attempt_step(void *arg)
 
 	step->read.request = NULL;
 	(void) check_scan(step->scan);
-	if (step->scan->is_outdated)
+	if (step->scan->is_outdated || step->scan->refusal != NULL)
 		return false;
 	step->read = prepare_read(step->scan);
 	if (step->must_plan)
@@ -281,10 +292,21 @@ attempt_step(void *arg)
 	return false;
 }
 
-/* The error may quote a value that a mask hides. */
-pg_noreturn static void
+/*
+ * Sets the scan's refusal, or raises an error.  That of the source may quote a value that a mask hides.  A refusal
+ * is a reason, and so loses the hint's full stop.
+ */
+static void
 give_up(const Step *step, ErrorData *error)
 {
+	if (!step->is_taking && error->hint != NULL &&
+		(error->sqlerrcode == ERRCODE_INDEX_CORRUPTED || error->sqlerrcode == TK_OTHER_SERVER))
+	{
+		char	   *text = psprintf("%s. %.*s", error->message, (int) strlen(error->hint) - 1, error->hint);
+
+		step->scan->refusal = MemoryContextStrdup(TopTransactionContext, text);
+		return;
+	}
 	if (step->is_taking || ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_DATA_EXCEPTION)
 		ReThrowError(error);
 	ereport(ERROR,
@@ -300,7 +322,8 @@ prepare_retry(Step *step, ErrorData *error, int failures, int64 deadline)
 	int			code = error->sqlerrcode;
 	bool		is_locked = code == ERRCODE_LOCK_NOT_AVAILABLE;
 
-	if (step->is_taking || (failures > 2 && !is_locked && !tk_is_passing_error(code)) ||
+	if (step->is_taking || code == ERRCODE_INDEX_CORRUPTED ||
+		(failures > 2 && !is_locked && !tk_is_passing_error(code)) ||
 		(tk_ms_until(deadline) == 0 && (!is_locked || LockTimeout > 0)))
 		give_up(step, error);
 	if (source != NULL && (is_locked || code == ERRCODE_T_R_SERIALIZATION_FAILURE))
@@ -308,7 +331,7 @@ prepare_retry(Step *step, ErrorData *error, int failures, int64 deadline)
 	else if (source != NULL)
 		tk_close_source(source);
 	step->scan->is_outdated |= step->scan->is_sample;
-	if (step->scan->is_outdated)
+	if (step->scan->is_outdated || step->scan->refusal != NULL)
 		return;
 	if (code == ERRCODE_OPERATOR_INTERVENTION && step->read.request != NULL)
 		keep_text(&cursor->sizes,
@@ -351,6 +374,7 @@ plan_scan(TkSourceScan *scan)
 
 	scan->cursor = MemoryContextAllocZero(context, sizeof(TkScanCursor));
 	keep_text(&scan->cursor->sizes, "{}");
+	keep_text(&scan->cursor->place, scan->by_blocks ? "{\"blocks\": \"\"}" : NULL);
 	make_step(&step);
 }
 
@@ -368,7 +392,7 @@ read_keys(TkSourceScan *scan, const List *keys, TkTakeRows take, void *arg)
 {
 	Step		step = {.scan = scan,.take = take,.arg = arg,.asked = keys};
 
-	while (step.answered < list_length(keys) && !scan->is_outdated)
+	while (step.answered < list_length(keys) && !scan->is_outdated && scan->refusal == NULL)
 		make_step(&step);
 }
 

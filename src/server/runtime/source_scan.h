@@ -17,15 +17,20 @@ typedef struct TkSourceScan
 	Oid			root;			/* is locked together with the leaf */
 	Oid			leaf;
 	bool		is_sample;		/* a read waits for no rate, and an error only sets is_outdated */
+	bool		by_blocks;		/* read_range() uses no index, and may miss or repeat a row that is updated */
 
 	/* The first call of plan() sets these. */
 	TkSupplyKey key;			/* without columns if the table has no ranges */
 	int64		rows;			/* the source's estimate */
 	int64		doubts;
+	bool		has_collation;	/* the key has one, so its index may skip rows unnoticed */
 	bool		is_planned;
 
 	/* The table has left, or has got another key, mode or doubt.  Nothing more is read. */
 	bool		is_outdated;
+
+	/* The source's index is unsound, or the source is another server.  Nothing more is read.  Has the hint too. */
+	const char *refusal;
 	struct TkScanCursor *cursor;	/* valid from plan() until disconnect() */
 } TkSourceScan;
 
@@ -55,7 +60,7 @@ typedef struct TkSourceScanner
 	void		(*await_stream) (void);
 	void		(*await_doubts) (void);
 
-	/* May set is_outdated.  Returns why the relay fails to supply wanted rows, or NULL. */
+	/* May set is_outdated.  Returns the refusal, or why the relay fails to supply wanted rows, or NULL. */
 	const char *(*check) (TkSourceScan *scan);
 } TkSourceScanner;
 

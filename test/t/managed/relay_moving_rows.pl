@@ -1,0 +1,56 @@
+# A copy by ranges ends although TOASTed rows change their keys faster than the relay's steps follow them.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source', "wal_writer_delay = 10s\n");
+my $relay  = new_relay('relay');
+
+sub list_rows
+{
+	return query($_[0], 'SELECT n, k - moves, md5(doc) FROM docs ORDER BY n');
+}
+
+query($source, <<'SQL');
+CREATE TABLE docs (k bigint PRIMARY KEY, n int, moves bigint, doc text);
+ALTER TABLE docs ALTER doc SET STORAGE EXTERNAL;
+INSERT INTO docs SELECT g * 1000000, g, 0, repeat(md5(g::text), 80) FROM generate_series(1, 600) g;
+SQL
+create_relay($relay, 'mo', $source, q(include => 'nothing', options => '{"store": true}'));
+
+# The rows move before each read. That commit isn't flushed, so the relay learns the new keys only after the read. They
+# also move with each heartbeat, and so behind each read and each meeting.
+query($source, <<'SQL');
+CREATE FUNCTION move_rows() RETURNS void LANGUAGE sql
+	AS 'UPDATE public.docs SET k = k + 1, moves = moves + 1 WHERE n % 100 = 0';
+CREATE FUNCTION move_at_heartbeat() RETURNS trigger LANGUAGE plpgsql
+	AS 'BEGIN PERFORM public.move_rows(); RETURN NULL; END';
+CREATE TRIGGER move AFTER UPDATE ON kafka_relay_mo.heartbeat EXECUTE FUNCTION move_at_heartbeat();
+ALTER FUNCTION kafka_relay_mo.find_old_writer RENAME TO find_real_writer;
+CREATE FUNCTION kafka_relay_mo.find_old_writer(relid oid, horizon xid8) RETURNS text LANGUAGE plpgsql AS $$
+BEGIN
+	PERFORM public.move_rows(), set_config('synchronous_commit', 'off', true);
+	RETURN kafka_relay_mo.find_real_writer(relid, horizon);
+END $$;
+SQL
+query($relay, q(CALL kafka.alter_relay('mo', include => 'public.docs')));
+catch_up($relay);
+is(list_rows($relay), list_rows($source), 'a first copy ends with all rows that keep moving');
+
+query($relay, q(SELECT kafka.relay_doubt(NULL, 'a test says so')));
+catch_up($relay);
+is(logged($relay, qr/has copied table public.docs, because a test/), 0,
+	'a comparison beside moving rows ends, and finds no difference');
+
+query($relay, q(UPDATE docs SET doc = repeat('x', 100000) WHERE n = 300; DELETE FROM docs WHERE n = 7;
+	SELECT kafka.relay_doubt(NULL, 'it was damaged')));
+catch_up($relay);
+is(list_rows($relay), list_rows($source), 'a comparison corrects the TOASTed value of a row that keeps moving');
+
+query($source, 'DROP TRIGGER move ON kafka_relay_mo.heartbeat');
+has_copies($relay, $source, 'the copy equals its table when the rows have stopped');
+
+done_testing();
