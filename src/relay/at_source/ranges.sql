@@ -224,7 +224,8 @@ DECLARE
 BEGIN
 	IF request ? 'rows' THEN
 		RETURN format('SELECT %s, concat(t.ctid, '' '', %L) %s',
-			(SELECT string_agg(term, ', ' ORDER BY number) FROM kafka_relay_NAME.list_read_columns(relid)), until, scan);
+			(SELECT string_agg(term, ', ' ORDER BY number) FROM kafka_relay_NAME.list_read_columns(relid)),
+			until, scan);
 	END IF;
 	RETURN format('SELECT count(*), ((max(ctid)::text::point)[0] - %s)::bigint * %s, '
 		'ARRAY[concat(max(ctid), '' '', %L), count(*)::text], NULL::bigint[] FROM (SELECT t.ctid, %s %s) a WHERE %s',

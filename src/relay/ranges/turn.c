@@ -48,10 +48,10 @@
 #define FIND_POSTPONED \
 	"SELECT FROM kafka.relay_table WHERE doubt IS NOT NULL AND retry_at IS NOT NULL AND failure IS NULL LIMIT 1"
 
-/* See ../receiver/ranges.sql.  If the meeting fails, ordinary steps come before the next one. */
+/* See ../receiver/ranges.sql.  If the meeting fails, about 70 ordinary steps come before the next one. */
 #define CHASES "\"table\" = $1::oid AND sizes -> 'chase' >= '1'"
 #define IS_CHASING "SELECT FROM kafka.relay_range WHERE " CHASES
-#define END_CHASE "UPDATE kafka.relay_range SET sizes = sizes - 'chase' WHERE " CHASES
+#define END_CHASE "UPDATE kafka.relay_range SET sizes = jsonb_set(sizes, '{chase}', '-8') WHERE " CHASES
 
 static bool has_functions;
 

@@ -141,7 +141,8 @@ BEGIN
 		SELECT q.kind INTO queued FROM unnest('{c, f, m}'::"char"[]) q (kind),
 			LATERAL (SELECT count FROM kafka.relay_key k WHERE "table" = copy AND k.kind = q.kind LIMIT 1000) n
 		WHERE NOT (q.kind = 'm' AND r.has_right_moves)
-		GROUP BY 1 HAVING q.kind = 'c' OR is_through OR sum(count) >= 1000 AND r.sizes -> 'key_steps' < '8'
+		GROUP BY 1
+		HAVING q.kind = 'c' OR is_through OR sum(count) >= 1000 AND coalesce(r.sizes -> 'key_steps' < '8', true)
 		ORDER BY 1 LIMIT 1;
 		step := CASE WHEN queued = 'c' THEN 'compare keys' WHEN queued = 'f' THEN 'fetch keys'
 			WHEN queued = 'm' THEN 'compare moved keys'

@@ -81,8 +81,10 @@ CREATE TABLE stored (tenant int, "k%s" slug, n int, PRIMARY KEY (tenant, "k%s"))
 INSERT INTO stored SELECT n % 2, k, n FROM passing;
 CREATE TABLE nested (k trail PRIMARY KEY);
 INSERT INTO nested SELECT ROW(ARRAY[k::slug])::trail FROM passing WHERE n < 9;
-CREATE TABLE plain (k text PRIMARY KEY);
-INSERT INTO plain SELECT k FROM passing WHERE n < 9;
+CREATE TABLE plain (k text NOT NULL, l text NOT NULL);
+CREATE UNIQUE INDEX plain_key ON plain (k DESC, l);
+ALTER TABLE plain REPLICA IDENTITY USING INDEX plain_key;
+INSERT INTO plain SELECT left(k, 1), k FROM passing;
 CREATE TABLE bytes (k text COLLATE "C", n int, PRIMARY KEY (k, n));
 INSERT INTO bytes SELECT k, n FROM passing;
 SQL
@@ -95,11 +97,16 @@ catch_up($relay);
 
 # A collation has another version.
 my $hint = qr/REINDEX DATABASE CONCURRENTLY shop, and then ALTER COLLATION public.os REFRESH VERSION\.$/m;
+my $find_key = q(SELECT kafka_relay_co.find_range_key('passing'::regclass, '%s'));
+my $key      = at_source(sprintf $find_key, '[]');
+my $old_key  = at_source("SELECT '$key'::jsonb #- '{0, version}'");
 update_library('en', q('1'));
+isnt(at_source(sprintf $find_key, $key), $key, 'a cursor ends when another version is recorded for its collation');
+is(at_source(sprintf $find_key, $old_key), $old_key, 'a cursor of 1.6, which has no version, goes on');
 like(try_repair($_), qr/no verdict: .*collation public.os has changed.*$hint/,
 	"$_ has no verdict while a collation of its key has another version") foreach qw(passing nested);
 like(try_repair('stored'), qr/no verdict/, 'a stored table has no verdict then');
-is(verify($relay, 'co', 'plain'), 'equal: 8 matching', 'a table with another collation has its verdict');
+is(verify($relay, 'co', 'plain'), "equal: $rows matching", 'a table with another collation has its verdict');
 at_source(q(INSERT INTO stored VALUES (0, 'new', 0); UPDATE passing SET n = -n WHERE n <= 40));
 like(await_refusal('passing'), $hint, 'wanted rows wait for REINDEX and REFRESH');
 wait_until { count_keys('co.public.stored') > $rows } 'the new row';
@@ -114,7 +121,7 @@ my $refusal = verify($relay, 'co', 'plain');
 like($refusal, qr/^no verdict: .*ALTER DATABASE shop REFRESH COLLATION VERSION/,
 	"the database's default collation is checked too");
 follow_hint($refusal);
-is(verify($relay, 'co', 'plain'), 'equal: 8 matching', "after the hint the database's default collation is trusted");
+is(verify($relay, 'co', 'plain'), "equal: $rows matching", "after the hint the default collation is trusted");
 
 # The order has changed, and the version is unknown.
 update_library('en-u-ka-shifted', 'NULL');
@@ -124,7 +131,7 @@ like(try_repair('stored'), qr/no verdict/, 'a wrong order ends a comparison of a
 is(query($relay, 'SELECT count(*) FROM stored'), $rows + 1, 'the copy keeps its rows beside a wrong order');
 at_source('UPDATE passing SET n = -n WHERE n < 0');
 $refusal = await_refusal('passing');
-like($refusal, qr/skips rows.*REINDEX TABLE CONCURRENTLY public.passing/, 'wanted keys that the index misses show that');
+like($refusal, qr/skips rows.*REINDEX TABLE CONCURRENTLY public.passing/, 'a missed wanted key shows a wrong order');
 at_source('REINDEX TABLE nested; REINDEX TABLE passing');
 follow_hint(await_refusal('stored'));
 is(verify($relay, 'co', 'passing'), "equal: $rows matching", 'after REINDEX the wanted rows come');

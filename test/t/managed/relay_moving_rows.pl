@@ -15,15 +15,17 @@ sub list_rows
 }
 
 query($source, <<'SQL');
-CREATE TABLE docs (k bigint PRIMARY KEY, n int, moves bigint, doc text);
-ALTER TABLE docs ALTER doc SET STORAGE EXTERNAL;
-INSERT INTO docs SELECT g * 1000000, g, 0, repeat(md5(g::text), 80) FROM generate_series(1, 600) g;
+CREATE TABLE draft (k bigint PRIMARY KEY, n int, moves bigint, doc text);
+ALTER TABLE draft ALTER doc SET STORAGE EXTERNAL;
+INSERT INTO draft SELECT g * 1000000, g, 0, repeat(md5(g::text), 80) FROM generate_series(1, 600) g;
 SQL
-create_relay($relay, 'mo', $source, q(include => 'nothing', options => '{"store": true}'));
+create_relay($relay, 'mo', $source, q(include => 'public.docs', options => '{"store": true}'));
 
 # The rows move before each read. That commit isn't flushed, so the relay learns the new keys only after the read. They
 # also move with each heartbeat, and so behind each read and each meeting.
 query($source, <<'SQL');
+BEGIN;
+ALTER TABLE draft RENAME TO docs;
 CREATE FUNCTION move_rows() RETURNS void LANGUAGE sql
 	AS 'UPDATE public.docs SET k = k + 1, moves = moves + 1 WHERE n % 100 = 0';
 CREATE FUNCTION move_at_heartbeat() RETURNS trigger LANGUAGE plpgsql
@@ -35,8 +37,8 @@ BEGIN
 	PERFORM public.move_rows(), set_config('synchronous_commit', 'off', true);
 	RETURN kafka_relay_mo.find_real_writer(relid, horizon);
 END $$;
+COMMIT;
 SQL
-query($relay, q(CALL kafka.alter_relay('mo', include => 'public.docs')));
 catch_up($relay);
 is(list_rows($relay), list_rows($source), 'a first copy ends with all rows that keep moving');
 
