@@ -128,6 +128,85 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline, pg_lsn) IS 'internal: why a pipeline waits for the user';
 
+CREATE OR REPLACE FUNCTION kafka.relay_choose_step(copy regclass, plan jsonb, most_bytes bigint, OUT step text, OUT request jsonb,
+	OUT keys text[], OUT notes text[])
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
+SET jit = off SET enable_seqscan = off SET enable_bitmapscan = off AS $$
+DECLARE
+	r kafka.relay_range := (SELECT r FROM kafka.relay_range r JOIN kafka.relay_table t USING ("table", doubts)
+		WHERE "table" = copy AND r.source_key = plan -> 'key');
+	is_through boolean := r.is_read AND r.is_swept;
+	queued "char";
+	note record;
+	size integer;
+BEGIN
+	IF r."table" IS NULL OR kafka.relay_find_key_index(copy, r.key) IS NULL THEN
+		step := 'begin';
+	ELSIF plan ? 'writer' THEN
+		step := 'wait';
+	ELSIF r.is_fill IS NULL THEN
+		step := 'choose';
+	ELSIF r.sizes ? 'checked_to' AND NOT r.sizes ? 'is_sound' THEN
+		step := 'compare blocks';
+	ELSE
+		-- A large UPDATE can leave millions of notes, so a step must read only the first ones.
+		SELECT q.kind INTO queued FROM unnest('{c, f, m}'::"char"[]) q (kind),
+			LATERAL (SELECT count FROM kafka.relay_key k WHERE "table" = copy AND k.kind = q.kind LIMIT 1000) n
+		WHERE NOT (q.kind = 'm' AND r.has_right_moves)
+		GROUP BY 1
+		HAVING q.kind = 'c' OR is_through OR sum(count) >= 1000 AND coalesce(r.sizes -> 'key_steps' < '8', true)
+		ORDER BY 1 LIMIT 1;
+		step := CASE WHEN queued = 'c' THEN 'compare keys' WHEN queued = 'f' THEN 'fetch keys'
+			WHEN queued = 'm' THEN 'compare moved keys'
+			WHEN is_through THEN 'settle' WHEN r.is_fill THEN 'fetch range' ELSE 'compare range' END;
+	END IF;
+	IF step !~ ' ' THEN
+		RETURN;
+	END IF;
+
+	size := kafka.relay_choose_size(r.sizes, step, 100000, most_bytes);
+	request := jsonb_strip_nulls(jsonb_build_object('key', r.source_key, 'limit', size,
+		'rows', nullif(step ~ 'fetch', false), 'in_utf8', nullif(plan ->> 'encoding' <> getdatabaseencoding(), false),
+		'after', CASE WHEN step ~ 'range' THEN r.read_to END,
+		'may_skip', nullif(plan ? 'index_files' AND NOT r.sizes ? 'is_sound', false)));
+	IF step ~ 'blocks' THEN
+		request := request || jsonb_build_object('blocks', r.sizes -> 'checked_to');
+		RETURN;
+	ELSIF step ~ 'range' THEN
+		request := request || kafka.relay_request_bounds(plan, r.read_until);
+		RETURN;
+	END IF;
+
+	-- The tap notes a key for each change, so a busy row's notes could come faster than the steps take them.
+	DELETE FROM kafka.relay_key WHERE ctid = ANY (ARRAY(
+		SELECT unnest((array_agg(n.ctid))[2:]) FROM (
+			SELECT k.ctid, k.keys FROM kafka.relay_key k
+			WHERE "table" = copy AND kind = queued AND count <= 2 LIMIT 2000) n
+		GROUP BY n.keys));
+	FOR note IN
+		SELECT k.*, k.ctid, concat(k.ctid, k.xmin) AS name FROM kafka.relay_key k
+		WHERE "table" = copy AND kind = queued
+	LOOP
+		IF note.count > size THEN
+			DELETE FROM kafka.relay_key WHERE ctid = note.ctid;
+			PERFORM kafka.relay_queue_keys(copy, note.kind, note.keys[size + 1:]);
+			note.keys := note.keys[:size];
+			note.name := kafka.relay_queue_keys(copy, note.kind, note.keys);
+		END IF;
+		keys := keys || note.keys;
+		notes := notes || note.name;
+		size := size - note.count;
+		IF size <= 0 OR cardinality(notes) >= 2000 THEN
+			request := request || jsonb_build_object('is_full', size <= 0, 'has_more', true);
+			RETURN;
+		END IF;
+	END LOOP;
+	IF queued = 'm' AND is_through THEN
+		request := request || '{"has_all_moves": true}';
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_step(regclass, jsonb, bigint) IS 'internal: the next step of a copy by ranges';
+
 CREATE FUNCTION kafka.relay_compare_options(lost jsonb, own jsonb, recorded integer) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT format('had %s option "%s"',
@@ -136,6 +215,148 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_compare_options(jsonb, jsonb, integer) IS 'internal: names the options that differ';
 REVOKE ALL ON FUNCTION kafka.relay_compare_options(jsonb, jsonb, integer) FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka.relay_compare_rows(copy regclass, request jsonb, keys text[], hashes bigint[],
+	OUT verdict jsonb, OUT differing text[], OUT suspects text[])
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off SET work_mem = '16MB'
+SET enable_seqscan = off SET enable_bitmapscan = off SET max_parallel_workers_per_gather = 0 AS $$
+DECLARE
+	r kafka.relay_range := (SELECT r FROM kafka.relay_range r WHERE "table" = copy);
+	key record := kafka.relay_compose_key(copy, r.swept_to);
+	is_asked boolean := request ? 'keys';
+	listed integer := coalesce(cardinality(hashes), 0);
+	is_last boolean := listed < (request ->> 'limit')::integer;
+	size integer := CASE WHEN r.is_swept THEN 0 ELSE (request ->> 'limit')::integer * 1.1 + 1 END;
+	text_of_row text := format(CASE WHEN request ? 'in_utf8'
+		THEN 'encode(convert_to(ROW(%s)::text, ''UTF8''), ''hex'')' ELSE 'ROW(%s)::text' END, (
+			SELECT string_agg(format('t.%I', c ->> 'name'), ', ' ORDER BY place)
+			FROM kafka.relay_table, jsonb_array_elements(description -> 'columns') WITH ORDINALITY d (c, place)
+			WHERE "table" = copy));
+	is_old text := CASE WHEN r.begun_in = pg_relation_filenode(copy)
+		THEN format('age(t.xmin) NOT BETWEEN 0 AND age(%L::xid)', r.begun_by::xid) ELSE 'true' END;
+	candidates text := CASE WHEN is_asked
+		THEN format('SELECT t.* FROM unnest(%s) a (%s), '
+			'LATERAL (SELECT ctid, ARRAY[%s] FROM ONLY %s t WHERE %s OFFSET 0) t',
+			format(key.slices, '$3'), key.asked, key.texts, copy, key.has_asked_key)
+		ELSE format('SELECT ctid, ARRAY[%s] FROM (%s) t', key.texts,
+			kafka.relay_compose_sweep(copy, key.beyond, key.ordering, is_old)) END;
+	sums record;
+	found record;
+BEGIN
+	IF request ? 'blocks' THEN
+		verdict := jsonb_build_object('checked_to', keys[1], 'rows', keys[2]::integer);
+		RETURN;
+	END IF;
+	verdict := jsonb_build_object('rows', listed, 'last', ARRAY(SELECT unnest(keys[listed:listed])));
+
+	-- Usually the copy's next rows are just the listed ones, which a sum shows in a third of the time.
+	IF NOT is_asked AND NOT r.is_swept AND NOT is_last THEN
+		EXECUTE format($sql$
+			SELECT sum(hashtextextended(%s COLLATE "C", 0)) = (SELECT sum(h) FROM unnest($2) h) AS is_equal,
+				(SELECT ARRAY[%s] FROM (%s OFFSET 0) t OFFSET $5 - 1) AS last
+			FROM (%3$s) t $sql$, text_of_row, key.texts,
+			kafka.relay_compose_sweep(copy, key.beyond, key.ordering, 'true'))
+		INTO sums USING 0, hashes, 0, 0, listed;
+		IF sums.is_equal THEN
+			verdict := verdict || jsonb_build_object('swept_to', sums.last);
+			RETURN;
+		END IF;
+	END IF;
+	EXECUTE format($sql$
+		WITH matches AS MATERIALIZED (
+			SELECT ARRAY[%1$s] AS key, t.place, t.hash = a.hash AS is_equal, a.n = lag(a.n) OVER () AS is_twin
+			FROM unnest(%2$s, $2) WITH ORDINALITY a (%1$s, hash, n) LEFT JOIN LATERAL (
+				SELECT ctid, hashtextextended(%3$s COLLATE "C", 0) FROM ONLY %4$s t WHERE %5$s OFFSET 0
+			) t (place, hash) ON true
+		), candidates AS MATERIALIZED (
+			SELECT c.key, c.n, m.place IS NOT NULL AS is_matched
+			FROM (SELECT *, row_number() OVER () FROM (%6$s) c) c (place, key, n)
+				FULL JOIN matches m ON m.place = c.place
+		), cut (n, has_all) AS MATERIALIZED (
+			SELECT CASE WHEN $4 THEN max(n)
+				WHEN bool_or(is_matched) THEN coalesce(max(n) FILTER (WHERE is_matched), max(n)) END, count(n) < $5
+			FROM candidates)
+		SELECT m.*, (SELECT array_agg(key) FROM candidates WHERE NOT is_matched AND n <= cut.n) AS unmatched,
+			(SELECT key FROM candidates WHERE n = cut.n LIMIT 1) AS swept_to,
+			cut.has_all AND NOT EXISTS (SELECT FROM candidates WHERE n > coalesce(cut.n, 0)) AS is_swept
+		FROM cut, (
+			SELECT array_agg(key) AS differing, bool_or(place IS NULL) AS lacks, bool_or(is_twin) AS has_twins,
+				bool_or(place IS NOT NULL) AS has_other_values
+			FROM matches WHERE is_equal IS NOT TRUE OR is_twin) m$sql$,
+		key.asked, format(key.slices, '$1'), text_of_row, copy, key.has_asked_key, candidates)
+	INTO found USING keys, hashes, (request ->> 'keys')::text[], is_asked OR is_last, size;
+
+	-- That the source's index lacks a key proves nothing until the index is known to have all rows.
+	IF is_asked AND found.unmatched IS NOT NULL AND request ? 'may_skip' THEN
+		verdict := '{"needs_check": true}';
+		RETURN;
+	END IF;
+	differing := found.differing || CASE WHEN is_asked THEN found.unmatched END;
+	suspects := CASE WHEN NOT is_asked THEN found.unmatched END;
+	verdict := verdict || jsonb_strip_nulls(jsonb_build_object(
+		'difference', kafka.relay_difference(CASE
+			WHEN found.lacks OR found.has_twins OR is_asked AND found.unmatched IS NOT NULL THEN 'changes'
+			WHEN found.has_other_values THEN 'values' END),
+		'has_right_moves', CASE WHEN request ? 'has_all_moves' AND differing IS NULL
+			THEN NOT kafka.relay_has_escaped_row(copy, (request ->> 'keys')::text[]) END,
+		'had_wrong_rows', found.has_other_values OR is_asked AND found.unmatched IS NOT NULL,
+		'swept_to', CASE WHEN NOT is_asked THEN found.swept_to END, 'is_swept', NOT is_asked AND found.is_swept));
+END $$;
+COMMENT ON FUNCTION kafka.relay_compare_rows(regclass, jsonb, text[], bigint[]) IS
+'internal: compares rows of a copy with those of the source';
+
+CREATE OR REPLACE FUNCTION kafka.relay_conclude_read(copy regclass, outcome jsonb, notes text[], differing text[], suspects text[])
+RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
+SET jit = off SET enable_seqscan = off AS $$
+DECLARE
+	step text := outcome ->> 'step';
+	size integer := outcome ->> 'limit';
+	count integer := outcome ->> 'rows';
+	advance integer := CASE WHEN step ~ 'range' THEN count ELSE 0 END;
+	work integer := greatest(count, cardinality(notes), 1);
+BEGIN
+	-- The same step is repeated when the index has been checked.
+	IF outcome ? 'needs_check' THEN
+		UPDATE kafka.relay_range SET sizes = sizes || '{"checked_to": ""}' WHERE "table" = copy;
+		RETURN false;
+	END IF;
+
+	-- A row that has moved may have taken the TOASTed values of a newer one, which is no fault of the copy.
+	outcome := outcome - CASE WHEN step ~ 'moved' THEN '{difference, had_wrong_rows}' ELSE '{}' END::text[];
+
+	-- A note's name begins with its place.  IS TRUE keeps the plan from reading all notes of the table by the index.
+	DELETE FROM kafka.relay_key WHERE ctid = ANY (ARRAY(SELECT rtrim(unnest(notes), '0123456789')::tid))
+		AND ("table" = copy AND kind IN ('c', 'f', 'm') AND concat(ctid, xmin) IN (SELECT unnest(notes))) IS TRUE;
+	PERFORM kafka.relay_queue_keys(copy, 'f', differing), kafka.relay_queue_keys(copy, 'c', suspects);
+	UPDATE kafka.relay_range r
+	SET read_to = CASE WHEN advance > 0 THEN ARRAY(SELECT jsonb_array_elements_text(outcome -> 'last'))
+		ELSE read_to END,
+		read_until = CASE WHEN advance > 0 THEN kafka.relay_keep_bounds(outcome) ELSE read_until END,
+		has_right_moves = outcome @> '{"has_right_moves": true}',
+		is_read = is_read OR step ~ 'range' AND count < size,
+		swept_to = coalesce(nullif(ARRAY(SELECT jsonb_array_elements_text(outcome -> 'swept_to')), '{}'), swept_to),
+		is_swept = is_swept OR outcome @> '{"is_swept": true}',
+		had_wrong_rows = had_wrong_rows OR outcome @> '{"had_wrong_rows": true}',
+		published = NULL,
+		sizes = kafka.relay_adapt_sizes(sizes, CASE WHEN step ~ 'blocks' THEN outcome - 'bytes' ELSE outcome END)
+			|| jsonb_strip_nulls(jsonb_build_object(
+				'checked_to', outcome -> 'checked_to', 'is_sound', nullif(step ~ 'blocks' AND count < size, false),
+				'key_steps', CASE WHEN step ~ 'keys' THEN coalesce((sizes -> 'key_steps')::integer, 0) + 1 ELSE 0 END,
+
+				-- It takes eight steps that have had all notes, or four times as many keys as there are rows.
+				'chase', CASE WHEN step ~ 'keys' AND is_read AND is_swept THEN coalesce((sizes -> 'chase')::float8, 0)
+					+ work / greatest(8.0 * work, CASE WHEN outcome ? 'has_more' THEN 4 * rows_done END) END)),
+		rows_done = rows_done + advance,
+		rows_written = rows_written + CASE WHEN step ~ 'fetch' THEN count ELSE 0 END,
+		(recent_rows, recent_seconds, stepped_at) = (
+			SELECT recent_rows * weight + advance, recent_seconds * weight + seconds, clock_timestamp()
+			FROM date_part('epoch', clock_timestamp() - stepped_at) seconds, exp(-least(seconds / 60, 50)) weight)
+	WHERE "table" = copy;
+	UPDATE kafka.relay_table SET failure = NULL, retry_at = NULL WHERE "table" = copy AND retry_at IS NOT NULL;
+	RETURN outcome ? 'difference' AND kafka.relay_note_difference(copy, (outcome ->> 'difference')::integer) IS TRUE;
+END $$;
+COMMENT ON FUNCTION kafka.relay_conclude_read(regclass, jsonb, text[], text[], text[]) IS
+'internal: stores the result of a step of a copy by ranges';
 
 CREATE OR REPLACE FUNCTION kafka.relay_digest_options(options jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$

@@ -188,7 +188,8 @@ tk_postpone_doubt(const TkDoubt *doubt, bool is_busy)
 			(errmsg("relay \"%s\": %s", doubt->relay->name, failure != NULL ? failure : cause)));
 	if (failure != NULL && get_attnum(tk_own_table("relay_table"), "failure_hint") != InvalidAttrNumber)
 	{
-		const char *hint = code == ERRCODE_INSUFFICIENT_PRIVILEGE ? tk_propose_read_right(doubt->source_oid) : NULL;
+		const char *hint = code == ERRCODE_INSUFFICIENT_PRIVILEGE ? tk_propose_read_right(doubt->source_oid) :
+		doubt->error->hint;
 
 		(void) tk_relay_query("UPDATE kafka.relay_table SET failure_hint = $2 WHERE \"table\" = $1::oid",
 							  TK_ARGS(doubt->copy_oid, hint));

@@ -110,6 +110,7 @@ typedef struct TkComparison
 	bool		rows_move;		/* a row can get into another range, and keep the key of its records */
 	bool		moves_unseen;	/* the pipeline may send no record of that */
 	bool		is_by_keys;		/* this round reads only suspect_rows */
+	bool		is_by_blocks;	/* the latest pass has read leaves without their indexes */
 	TkItemSort *suspect_rows;	/* in the order in which they were read */
 	int64		rows_of_pass;
 

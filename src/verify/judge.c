@@ -384,6 +384,13 @@ plan_next_read(TkComparison *c, Key *key, const TkItem *row)
 	c->found.suspect_rows++;
 }
 
+/* May a pass by blocks have missed the row that the previous round has read?  An UPDATE need not have a record. */
+static bool
+may_have_changed_blocks(const TkComparison *c, const Key *key)
+{
+	return c->is_by_blocks && !c->is_by_keys && key->is_suspect && key->absences == 0 && !key->was_written;
+}
+
 static void
 judge_key(Judging *judging)
 {
@@ -403,7 +410,7 @@ judge_key(Judging *judging)
 		c->matching++;
 		return;
 	}
-	if (row != NULL ? key->newest_match == MATCH_ALL : record == NULL)
+	if (row != NULL ? key->newest_match == MATCH_ALL : record == NULL && !may_have_changed_blocks(c, key))
 	{
 		c->matching += row != NULL;
 		c->misplaced += row != NULL && (c->warned_kinds & TK_WARNINGS_OF_MISPLACED) != 0 && is_misplaced(c, key);
@@ -489,7 +496,7 @@ tk_judge_keys(TkComparison *c)
 			apply_item(c, key, item);
 			item = tk_next_sorted_item(c->items);
 		} while (item != NULL && memcmp(item->key, key->hash, sizeof(key->hash)) == 0);
-		if (key->has_twins && (c->scans == NIL || !key->has_window))
+		if (key->has_twins && (c->scans == NIL || !(key->has_window || (c->is_by_blocks && !c->is_by_keys))))
 			c->no_verdict = "several rows have the same key";
 
 		/* The Bloom filter has false positives: keys that have matched in an earlier round. */

@@ -36,6 +36,7 @@
  *
  * Later rounds read only the suspects' rows, by the keys of their ranges.  A row that is not found so may have moved.
  * Hence a key is stale only after two whole passes without its row, and without a record since the first one began.
+ * If the key of the ranges has a collation, its index may skip rows, so one of these passes reads the table by blocks.
  */
 #include "postgres.h"
 
