@@ -23,6 +23,7 @@ typedef struct TkRelayed
 	uint64_t	sent_lsn;		/* a lost pipeline has sent the source's transactions up to here */
 	bool		inherits;		/* that position has yet to be stored */
 	bool		confirms;		/* the relay has "confirm": "kafka" */
+	bool		is_outrun;		/* the start has stopped at a newer progress record, or at a stranger's */
 } TkRelayed;
 
 typedef struct TkPipeline

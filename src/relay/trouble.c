@@ -3,7 +3,8 @@
  *	  Turns errors into the state of a relay, and chooses the hint.
  *
  * resync_relay() drops the slot with all changes that it keeps.  So a hint proposes that call only if the slot is gone,
- * or can never deliver these changes.
+ * or can never deliver these changes.  If only this relay can't apply them, and has "confirm": "kafka", the hint
+ * proposes an adoption.
  */
 #include "postgres.h"
 
@@ -13,6 +14,7 @@
 #include "relay/source.h"
 #include "relay/trouble.h"
 #include "server/runtime/process.h"
+#include "server/runtime/state_hints.h"
 #include "sql/tables/copy_selection.h"
 
 #define LASTING_REPEATS 4
@@ -32,6 +34,23 @@ tk_propose_resync(const TkRelay *relay)
 	return psprintf("CALL kafka.resync_relay(%s) goes on with a new slot, and copies the tables that differ. "
 					"Consumers then get the present rows, but not the changes in between.",
 					quote_literal_cstr(relay->name));
+}
+
+char *
+tk_propose_attaching(const TkRelay *relay)
+{
+	if (!relay->confirms_kafka)
+		return tk_propose_resync(relay);
+	return psprintf("If a call of resync_relay was interrupted, repeat it: CALL kafka.resync_relay(%s). Otherwise that "
+					"call would drop changes that Kafka lacks. " TK_ADOPTION_HINT, quote_literal_cstr(relay->name));
+}
+
+/* An adoption leaves out only the changes of the table that has left its root, and warns of these. */
+static char *
+propose_past_partition(const TkRelay *relay, const TkApplyError *error)
+{
+	return psprintf("%s Otherwise: %s", error->hint,
+					relay->confirms_kafka ? TK_ADOPTION_HINT : tk_propose_resync(relay));
 }
 
 char *
@@ -133,6 +152,8 @@ tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char 
 		tk_show_relay_state(relay, "retrying", reason, "The relay tries again by itself.");
 	else if (error->sqlerrcode == ERRCODE_INVALID_COLUMN_REFERENCE)
 		tk_show_relay_state(relay, unfit_hint[0] != '\0' ? "failed" : "retrying", reason, unfit_hint);
+	else if (error->sqlerrcode == ERRCODE_NO_DATA_FOUND && error->hint[0] != '\0')	/* receiver/relations.sql */
+		tk_show_relay_state(relay, "failed", reason, propose_past_partition(relay, error));
 	else if (error->hint[0] != '\0')
 		tk_show_relay_state(relay, "failed", reason, error->hint);
 	else if (error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE)

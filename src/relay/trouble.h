@@ -28,6 +28,9 @@ extern bool tk_is_passing_error(int sqlerrcode);
 extern char *tk_propose_installation(const TkRelay *relay);
 extern char *tk_propose_resync(const TkRelay *relay);
 
+/* Returns the hint for a subscription that has lost its tables, while the source still has the slot. */
+extern char *tk_propose_attaching(const TkRelay *relay);
+
 /* Returns a hint for a right that the source has denied, and that rights.sql doesn't know. */
 extern char *tk_propose_grants(const TkRelay *relay, const char *grantee);
 

@@ -73,6 +73,23 @@ note_reason(const char *format, va_list args)
 	tk_show_utf8(sticky_reason, sizeof(sticky_reason), reason);
 }
 
+/*
+ * accept_position() goes by the relay's own WAL.  After a restore it repeats what Kafka has got since, and after the
+ * loss of the pipeline's slot it skips what the source's slot still has.  An adoption does neither.  But if Kafka has
+ * lost records, an adoption has no position to go on from.
+ */
+static const char *
+fit_hint_to_relay(TkPipelineStateKind state, const char *hint)
+{
+	const TkRelayed *relayed = tk_pipeline->relayed;
+
+	if (relayed == NULL || strstr(hint, "kafka.accept_position(") == NULL)
+		return hint;
+	if (relayed->confirms && (relayed->is_outrun || state == TK_STATE_FENCED || state == TK_STATE_SLOT_LOST))
+		return TK_ADOPTION_HINT;
+	return relayed->is_outrun ? psprintf("If a new relay has replaced this one, shut this server down. %s", hint) : hint;
+}
+
 void
 tk_stop_sticky(TkPipelineStateKind state, const char *hint, const char *reason,...)
 {
@@ -81,7 +98,7 @@ tk_stop_sticky(TkPipelineStateKind state, const char *hint, const char *reason,.
 	va_start(args, reason);
 	note_reason(reason, args);
 	va_end(args);
-	tk_show_utf8(sticky_hint, sizeof(sticky_hint), hint ? hint : "");
+	tk_show_utf8(sticky_hint, sizeof(sticky_hint), hint ? fit_hint_to_relay(state, hint) : "");
 	raise_sticky(state);
 }
 

@@ -206,7 +206,8 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_list_line(jsonb, jsonb) IS 'internal: the descriptions of a table and its ancestors';
 
 -- Returns whether a copy has changed.  A table without a copy is a new partition of a published table, or has left the
--- patterns while a transaction was writing to it, or somebody has dropped its copy.
+-- patterns while a transaction was writing to it, or somebody has dropped its copy, or the relay has missed its
+-- description.  ../trouble.c knows the error by its code, and completes the hint.
 CREATE FUNCTION kafka.relay_follow_relation(relation jsonb, catalog jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -225,15 +226,16 @@ BEGIN
 	FROM kafka.relay_list_line(relation -> 'oid', catalog);
 	SELECT * INTO leaf FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later)
 	WHERE earlier -> 'oid' = relation -> 'oid';
-	IF leaf.copy IS NULL AND NOT was_dropped AND catalog -> 'tables' -> -1 -> 'bound' IS NULL AND EXISTS (
-		SELECT FROM kafka.relay_table
-		WHERE description ? 'partitioning' AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation))
+	IF leaf.copy IS NULL AND NOT was_dropped AND catalog -> 'tables' -> -1 -> 'bound' IS NULL
+		AND NOT catalog @> '{"never_detached": true}' AND EXISTS (
+			SELECT FROM kafka.relay_table WHERE description ? 'partitioning'
+				AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation))
 	THEN
-		RAISE 'nothing tells any more of which table %.% was a partition', relation ->> 'schema', relation ->> 'name'
-			USING ERRCODE = 'object_not_in_prerequisite_state',
-			DETAIL = 'No event trigger has reported the partition, and the source has detached or dropped it since.',
-			HINT = format('If the source still has the table, attach it again. Otherwise CALL kafka.resync_relay(%L) '
-				'goes on with a new slot, and leaves out all changes since.', (SELECT name FROM kafka.relay));
+		RAISE 'nothing tells any more whether %.% was a partition, and of which table',
+			relation ->> 'schema', relation ->> 'name'
+			USING ERRCODE = 'no_data_found',
+			DETAIL = 'The relay has no description of the table, and the source has detached or dropped it since.',
+			HINT = 'If the source still has the table, attach it again there.';
 	ELSIF leaf.earlier IS NULL THEN
 		RETURN false;
 	END IF;

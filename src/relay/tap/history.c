@@ -21,6 +21,7 @@
 
 #include "relay/attach.h"
 #include "relay/entry.h"
+#include "relay/restored.h"
 #include "relay/source.h"
 #include "relay/tap/confirmation.h"
 #include "relay/tap/history.h"
@@ -133,7 +134,10 @@ tk_prove_history(WalReceiverConn *conn)
 	if (position > tk_parse_lsn(tk_text_at(present, 0, 2)))
 		refuse_shorter_wal();
 	if (stored.nrows > 0 && gap == NULL && slot_position > position)
+	{
+		tk_refuse_if_restored(tk_tapped_relay);
 		gap = "the relay's slot has passed transactions that the relay lacks";
+	}
 }
 
 /* An origin moves only forward, and only by a transaction with an id. */

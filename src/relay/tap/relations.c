@@ -50,6 +50,15 @@ PG_FUNCTION_INFO_V1(tk_relay_list_hidden);
 	"current_setting('event_triggers', true) IS DISTINCT FROM 'off' " \
 	"AND EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kafka_relay_NAME_ddl' AND evtenabled = 'A')"
 
+/*
+ * DETACH replaces the catalog row of each column, but not those of the system columns.  So a table has never left a
+ * parent if one command has written a row of each sort.
+ */
+#define WAS_NEVER_DETACHED \
+	"EXISTS (SELECT FROM pg_attribute a JOIN pg_attribute s USING (attrelid) " \
+	"WHERE attrelid = ($1::jsonb ->> 'oid')::oid AND a.attnum > 0 AND s.attnum = -1 AND a.xmin = s.xmin " \
+	"AND a.cmin = s.cmin)"
+
 #define READ_CATALOG \
 	"WITH RECURSIVE line (id) AS (SELECT ($1::jsonb ->> 'oid')::oid " \
 	"UNION SELECT inhparent FROM line JOIN pg_inherits ON inhrelid = id), " \
@@ -59,7 +68,7 @@ PG_FUNCTION_INFO_V1(tk_relay_list_hidden);
 	"'types', ARRAY(SELECT kafka_relay_NAME.describe_type(reference) FROM types WHERE reference <> '{}'), " \
 	"'tables', ARRAY(SELECT d FROM line, kafka_relay_NAME.describe_table(id) d WHERE d ->> 'is' = 'table' " \
 	"ORDER BY kafka_relay_NAME.count_ancestors(id)), " \
-	"'has_triggers', " HAS_TRIGGERS ", " \
+	"'has_triggers', " HAS_TRIGGERS ", 'never_detached', " WAS_NEVER_DETACHED ", " \
 	"'wanted', ARRAY(SELECT id::bigint FROM line WHERE kafka_relay_NAME.is_wanted(id)))"
 
 /* The transactions that have written the table's catalog rows.  No row: the query doesn't see transaction $2 yet. */

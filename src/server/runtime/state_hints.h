@@ -12,6 +12,12 @@
 #define TK_PAUSED_HINT "CALL kafka.resume() continues from there."
 #define TK_RETRYING_HINT "It tries again by itself. The server's log has more about the cause."
 
+/* For a relay with "confirm": "kafka" that can't go on, while its slot at the source has all that Kafka lacks */
+#define TK_ADOPTION_HINT \
+	"Shut this server down, and drop neither its relay nor the slot at the source. Unless another server runs the " \
+	"relay already, create the relay on an empty server with \"adopt\": true, and then its pipelines. They go on " \
+	"where Kafka ends."
+
 /*
  * Names the pipeline in "kafka.resume()", and likewise in skip(), drop_pipeline(), repair(), verify() and
  * "kafka.alter_pipeline('{" with its options.  A call that has its arguments stays as it is.

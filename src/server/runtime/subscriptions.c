@@ -169,6 +169,8 @@ make_problem(const SubscriptionLook *s, TkWarningKind kind, const char *what, co
 	return problem;
 }
 
+#define RELAY_HINT "SELECT state, reason, hint FROM kafka.relays says why, and what to do."
+
 /* Stopped subscriptions come first. */
 static List *
 list_problems(const List *subscriptions)
@@ -187,11 +189,11 @@ list_problems(const List *subscriptions)
 		/* pg_dump leaves out which tables a subscription has.  If it is only enabled, it discards their changes. */
 		if (s->is_relays && s->has_tables && (!s->enabled || s->worker.misses >= MISSES_WHEN_STOPPED))
 			stopped = lappend(stopped,
-							  make_problem(s, TK_WARNING_SUBSCRIPTION_STOPPED, "applies no changes",
-										   "SELECT state, reason, hint FROM kafka.relays says why, and what to do."));
+							  make_problem(s, TK_WARNING_SUBSCRIPTION_STOPPED, "applies no changes", RELAY_HINT));
 		else if (!s->has_tables)
 			copying = lappend(copying,
 							  make_problem(s, TK_WARNING_SUBSCRIPTION_COPYING, "has no tables, so it applies no changes",
+										   s->is_relays && tk_has_relay() ? RELAY_HINT :
 										   "If it was restored from a dump, copy its tables again, "
 										   "as relay_by_hand.md describes."));
 		else if (!s->enabled)
