@@ -232,6 +232,7 @@ typedef struct TkPipelineEntry
 	/* The option auto_repair; see repairer.c */
 	pid_t		repairer;		/* 0 = none */
 	int64		repairer_due_us;
+	int64		repairer_refused_us;	/* of the last start, if it has found no worker slot; else 0 */
 
 	/* Only workers use these; see worker/pending_repairs.c */
 	XLogRecPtr	repaired_lsn;	/* no repair was pending when the WAL ended here; Invalid: one may be */

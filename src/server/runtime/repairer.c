@@ -14,12 +14,18 @@
 #include "storage/ipc.h"
 
 #include "server/failpoint.h"
+#include "server/runtime/clock.h"
 #include "server/runtime/process.h"
 #include "server/runtime/repairer.h"
 #include "server/runtime/table_changes.h"
 
 /* A worker starts at most one repairer in this time. */
 #define START_MS TK_PAUSE(5000)
+
+/* Whoever still needs a repairer has tried again within this time. */
+#define REFUSAL_MS 30000
+
+#define NO_SLOT_HINT "Raise max_worker_processes and restart the server."
 
 /* What a repairer gets in bgw_extra */
 typedef struct Assignment
@@ -47,7 +53,7 @@ tk_is_worker_slot_wanted(void)
 }
 
 void
-tk_start_repairer(const TkPipelineEntry *entry)
+tk_start_repairer(TkPipelineEntry *entry)
 {
 	static bool lacked_slot = false;
 	Assignment	assignment = {entry->database, entry->catalog, entry->pipeline_id};
@@ -64,8 +70,24 @@ tk_start_repairer(const TkPipelineEntry *entry)
 		ereport(LOG,
 				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 				 errmsg("auto_repair of pipeline \"%s\" waits for a free background worker slot", NameStr(entry->name)),
-				 errhint("Raise max_worker_processes and restart the server.")));
+				 errhint(NO_SLOT_HINT)));
 	lacked_slot = !started;
+	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
+	entry->repairer_refused_us = started ? 0 : tk_now_us();
+	LWLockRelease(tk_shared->lock);
+}
+
+const TkBlockage *
+tk_explain_missing_repairer(const TkPipelineEntry *entry)
+{
+	static const TkBlockage none = {"", ""};
+	static const TkBlockage no_slot = {
+		"it has no free background worker slot for automatic repairs and comparisons", NO_SLOT_HINT
+	};
+	int64		refused_us = entry->repairer_refused_us;
+
+	return refused_us != 0 && entry->repairer == 0 && tk_now_us() - refused_us < (int64) REFUSAL_MS * 1000 ?
+		&no_slot : &none;
 }
 
 void

@@ -13,7 +13,10 @@
 extern void tk_tend_repairer(TkPipelineEntry *entry);
 
 /* Starts a repairer now.  It ends at once if the pipeline has another one. */
-extern void tk_start_repairer(const TkPipelineEntry *entry);
+extern void tk_start_repairer(TkPipelineEntry *entry);
+
+/* Returns what kafka.pipelines adds while no repairer can start.  Otherwise the reason is empty. */
+extern const TkBlockage *tk_explain_missing_repairer(const TkPipelineEntry *entry);
 
 /*
  * Makes this process the only repairer of the pipeline that it was started for, and fills in the request.  Returns

@@ -24,6 +24,7 @@
 #include "server/runtime/entries.h"
 #include "server/runtime/holdups.h"
 #include "server/runtime/permit.h"
+#include "server/runtime/repairer.h"
 #include "server/runtime/slot.h"
 #include "server/runtime/state_hints.h"
 #include "server/runtime/stats.h"
@@ -191,6 +192,7 @@ put_live(Row *row, const TkPipelineEntry *entry, const TkStats *stats)
 	double		records;
 	double		bytes;
 
+	text = add_blockage(e, text, tk_explain_missing_repairer(e));
 	put_int(row, e->pipeline_id);
 	put_value(row, Int32GetDatum((int32) e->pid), e->pid == 0);
 	put_text(row, unfed ? tk_warning_name(TK_WARNING_SUBSCRIPTION_STOPPED) : tk_state_name(e->state));

@@ -80,8 +80,10 @@ wait_until { logged($node, qr/auto_repair of pipeline "repairer" waits for a fre
 'the lack of a slot';
 query($node, 'INSERT INTO other VALUES (2)');
 all_sent($node, 'repairer');
-is(query($node, 'SELECT state, reason, kind FROM kafka.pipelines, (SELECT kind FROM kafka.warnings) w'),
-	'running||rewritten', 'without a slot the pipeline runs, and the warning stays');
+is(query($node, 'SELECT state, reason, hint, kind FROM kafka.pipelines, (SELECT kind FROM kafka.warnings) w'),
+	'running|it has no free background worker slot for automatic repairs and comparisons|'
+	  . 'Raise max_worker_processes and restart the server.|rewritten',
+	'without a slot the pipeline runs and says so, and the warning stays');
 restart_with_slots(10);
 warnings_become($node, '', 'a repair that a restart has ended is made up for');
 is_mirrored($node, 'repairer.public.t', 'TABLE t', '... and the topic has the new values');
