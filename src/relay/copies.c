@@ -27,6 +27,7 @@
 #include "server/catalog/warnings.h"
 #include "server/pg_compat.h"
 #include "server/table/relatives.h"
+#include "sql/tables/checks.h"
 #include "sql/tables/sent.h"
 #include "sql/warnings/review.h"
 
@@ -158,7 +159,11 @@ tk_review_copy(Oid relid)
 
 	tk_begin_section(&saved);
 	foreach(lc, tk_all_definitions())
+	{
 		tk_review_tables(lfirst(lc), list_make1_oid(relid));
+		if (tk_gets_only_inserts(relid))
+			tk_renew_identity_hints(lfirst(lc), relid);
+	}
 	tk_end_section(&saved);
 }
 

@@ -49,9 +49,35 @@ BEGIN
 			AND jsonb_strip_nulls(to_jsonb(r)) ?| '{prqual, prattrs}');
 END $$;
 
+-- Returns the index that suits best as the replica identity, or no row.  The present index is preferred, so that keys
+-- stay the same, and then one that all partitions have.  takes_any: also other indexes than that and the primary key.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_best_index(relid oid, takes_any boolean)
+RETURNS TABLE (relname name, indisprimary boolean, indisreplident boolean) LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN QUERY
+	SELECT c.relname, i.indisprimary, i.indisreplident
+	FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid
+	WHERE i.indrelid = relid AND i.indisunique AND i.indisvalid AND i.indimmediate AND NOT i.indisexclusion
+		AND i.indpred IS NULL AND i.indexprs IS NULL AND (i.indisprimary OR i.indisreplident OR takes_any)
+		AND i.indkey[:i.indnkeyatts - 1] <@ ARRAY(SELECT number FROM jsonb_to_recordset(
+			kafka_relay_NAME.describe_columns(relid)) a (number smallint, not_null boolean) WHERE not_null)
+	ORDER BY NOT i.indisprimary, NOT i.indisreplident, NOT c.relispartition, i.indnkeyatts, c.oid
+	LIMIT 1;
+END $$;
+
+-- Returns the name of an index that a hint can propose for a table without a replica identity, or NULL.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_spare_index(relid oid) RETURNS name LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	IF (SELECT relkind FROM kafka_relay_NAME.read_class(relid)) = 'r'
+		AND kafka_relay_NAME.choose_publication(relid) = 'inserts'
+	THEN
+		RETURN (SELECT relname FROM kafka_relay_NAME.find_best_index(relid, true));
+	END IF;
+	RETURN NULL;
+END $$;
+
 -- Returns the end of ALTER TABLE ... REPLICA IDENTITY, or NULL if the table shall stay as it is.  NOTHING opts out.
--- The present index is preferred, so that keys stay the same, and then one that all partitions have.  Without event
--- triggers nothing could release an index for DROP NOT NULL.
+-- Without event triggers nothing could release an index for DROP NOT NULL.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.choose_identity(relid oid) RETURNS text LANGUAGE plpgsql STABLE AS $$
 DECLARE
 	present "char" := (SELECT relreplident FROM kafka_relay_NAME.read_class(relid)
@@ -67,15 +93,8 @@ BEGIN
 	ELSIF kafka_relay_NAME.is_narrowed(relid) THEN
 		RETURN CASE WHEN kafka_relay_NAME.is_provisional(relid) THEN 'DEFAULT' END;
 	END IF;
-	SELECT c.relname, i.indisprimary, i.indisreplident INTO best
-	FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid
-	WHERE i.indrelid = relid AND i.indisunique AND i.indisvalid AND i.indimmediate AND NOT i.indisexclusion
-		AND i.indpred IS NULL AND i.indexprs IS NULL
-		AND (i.indisprimary OR i.indisreplident OR kafka_relay_NAME.settings() @> '{"event_triggers": true}')
-		AND i.indkey[:i.indnkeyatts - 1] <@ ARRAY(SELECT number FROM jsonb_to_recordset(
-			kafka_relay_NAME.describe_columns(relid)) a (number smallint, not_null boolean) WHERE not_null)
-	ORDER BY NOT i.indisprimary, NOT i.indisreplident, NOT c.relispartition, i.indnkeyatts, c.oid
-	LIMIT 1;
+	SELECT * INTO best
+	FROM kafka_relay_NAME.find_best_index(relid, kafka_relay_NAME.settings() @> '{"event_triggers": true}');
 	IF FOUND THEN
 		RETURN CASE WHEN best.indisprimary THEN 'DEFAULT'
 			WHEN NOT best.indisreplident THEN format('USING INDEX %I', best.relname) END;

@@ -58,12 +58,14 @@ $$;
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.propose_bypass(owner oid, is_forced boolean) RETURNS text
 LANGUAGE sql STABLE AS $$
 	SELECT format('At the source, run ALTER ROLE %I BYPASSRLS, or if the provider refuses that, %s.', current_user, CASE
-		WHEN is_forced THEN 'leave the table out by the argument "exclude" of kafka.alter_relay()'
+		WHEN is_forced
+		THEN format('leave the table out: on the relay, CALL kafka.alter_relay(%L, exclude => ''<pattern>'')', relay)
 		WHEN pg_has_role(owner, current_user, 'MEMBER') OR kafka_relay_NAME.would_lock_out(owner, current_user)
-		THEN format('let the relay log in as %I, by the argument "source" of kafka.alter_relay()',
-			kafka_relay_NAME.find_publisher())
+		THEN format('let the relay log in as %I: on the relay, CALL kafka.alter_relay(%L, source => '
+			'''<connection string>'')', kafka_relay_NAME.find_publisher(), relay)
 		ELSE 'give the role all rights of the table''s owner by ' || kafka_relay_NAME.compose_grant(owner, current_user)
 		END)
+	FROM substr('kafka_relay_NAME', length('kafka_relay_') + 1) relay
 $$;
 
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_published() RETURNS SETOF oid LANGUAGE sql STABLE AS $$

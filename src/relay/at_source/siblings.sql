@@ -48,7 +48,9 @@ BEGIN
 		SELECT t,
 			jsonb_build_object('oid', t::bigint, 'schema', n.nspname, 'name', c.relname, 'file', c.relfilenode::bigint,
 				'parents', f.parents, 'bound', pg_get_expr(c.relpartbound, 0), 'membership', p.membership::bigint,
-				'partitions', CASE c.relkind WHEN 'p' THEN kafka_relay_NAME.list_partitions(t) END),
+				'partitions', CASE c.relkind WHEN 'p' THEN kafka_relay_NAME.list_partitions(t) END,
+				'spare_index', CASE WHEN p.is_whole IS NOT TRUE AND c.relhasindex
+					THEN kafka_relay_NAME.find_spare_index(t) END),
 			sha256(convert_to(ROW(
 				f.traits, p.traits, c.relkind, c.relpersistence, c.relnatts, c.relreplident, c.relispartition,
 				n.is_reserved, CASE WHEN p.membership IS NULL THEN ARRAY[c.relowner, c.relnamespace] END,
@@ -78,8 +80,9 @@ BEGIN
 			LATERAL (
 				SELECT (min(ARRAY[array_position(ours, prpubid)::oid, r.oid]) FILTER (WHERE prpubid = ANY (ours)))[2],
 					concat(bool_or(prpubid = ANY (ours)), bool_or(prpubid = ANY (of_all)),
-						min(r.oid) FILTER (WHERE jsonb_strip_nulls(to_jsonb(r)) ?| '{prqual, prattrs}'))
-				FROM pg_publication_rel r WHERE prrelid = t) p (membership, traits)
+						min(r.oid) FILTER (WHERE jsonb_strip_nulls(to_jsonb(r)) ?| '{prqual, prattrs}')),
+					bool_or(prpubid = ANY (of_all))
+				FROM pg_publication_rel r WHERE prrelid = t) p (membership, traits, is_whole)
 		WHERE c.relkind IN ('r', 'p', 'f')
 	) described (relid, parts, traits)
 	GROUP BY traits HAVING count(*) > 1;

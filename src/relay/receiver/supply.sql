@@ -90,6 +90,10 @@ BEGIN
 	c := found_row.s;
 	state := jsonb_build_object('version', found_row.version);
 
+	-- Hints must know that a table has no ranges, but no description reports FORCE ROW LEVEL SECURITY.
+	UPDATE kafka.relay_table SET has_ranges = plan ? 'key'
+	WHERE "table" = c."table" AND NOT plan ? 'grant' AND coalesce(has_ranges, true) <> (plan ? 'key');
+
 	IF c.by_keys THEN
 		DELETE FROM kafka.relay_wanted w
 		WHERE (w.pipeline_id, w."table") = (c.pipeline_id, c."table")
@@ -173,6 +177,7 @@ BEGIN
 		UPDATE kafka.relay_supply SET ended_at = pg_current_wal_insert_lsn() WHERE is_read AND ended_at IS NULL;
 		DELETE FROM kafka.relay_wanted
 		WHERE "table" NOT IN (SELECT "table" FROM kafka.relay_table)
+			OR (SELECT relpersistence FROM pg_class WHERE oid = "table") = 'u'
 			OR pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline);
 		DELETE FROM kafka.relay_supply WHERE ctid = ANY (ARRAY(
 			SELECT ctid FROM kafka.relay_supply c

@@ -217,8 +217,9 @@ COMMENT ON FUNCTION kafka.relay_shape_copy(kafka.relay_table, jsonb, boolean) IS
 'internal: creates or alters a copy, and empties it if need be';
 
 -- Stores a description with the relay's own notes, and has the copy's warnings reviewed if they may have changed.
-CREATE FUNCTION kafka.relay_store_description(known kafka.relay_table, received jsonb, notes jsonb, reason text,
-	hint text)
+-- Nothing could settle the doubt of an unlogged table, and SET LOGGED raises a new one.
+CREATE FUNCTION kafka.relay_store_description(known kafka.relay_table, received jsonb, notes jsonb,
+	reason text, hint text)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	UPDATE kafka.relay_table t
@@ -226,6 +227,7 @@ BEGIN
 			- '{published_before, repeatable, snapshot, unattached, xid}'::text[]
 			|| notes,
 		obstacle = reason, obstacle_hint = hint,
+		doubt = CASE WHEN received -> 'logged' = 'false' THEN NULL ELSE doubt END,
 		inserts_only = received ? 'inserts_only',
 		has_ranges = CASE WHEN (received -> 'primary_key', received -> 'identity_index')
 			IS NOT DISTINCT FROM (t.description -> 'primary_key', t.description -> 'identity_index')
@@ -236,6 +238,7 @@ BEGIN
 	WHERE t."table" = known."table";
 	IF (reason, hint) IS DISTINCT FROM (known.obstacle, known.obstacle_hint)
 		OR received ? 'inserts_only' <> known.inserts_only
+		OR received -> 'spare_index' IS DISTINCT FROM known.description -> 'spare_index'
 		OR (received ? 'partitioning' AND (received -> 'primary_key', received -> 'identity_index')
 			IS DISTINCT FROM (known.description -> 'primary_key', known.description -> 'identity_index'))
 	THEN

@@ -49,6 +49,12 @@ tk_is_altered_at_source(Oid relid)
 }
 
 const char *
+tk_where_to_alter(Oid relid)
+{
+	return tk_is_altered_at_source(relid) ? " at the source" : "";
+}
+
+const char *
 tk_direct_hint_to_source(Oid relid, const char *hint)
 {
 	if (!tk_is_altered_at_source(relid))
@@ -193,12 +199,24 @@ tk_find_copy_obstacle(Oid relid, const char **hint)
 	return tk_get_text(copy, tk_is_null(copy, "obstacle") ? "failure" : "obstacle");
 }
 
+static const char *
+find_described_text(Oid relid, const char *key)
+{
+	const JsonbValue *text = find_described(find_copy(relid), key);
+
+	return text != NULL && text->type == jbvString ? pnstrdup(text->val.string.val, text->val.string.len) : NULL;
+}
+
 const char *
 tk_list_uncopied_columns(Oid relid)
 {
-	const JsonbValue *names = find_described(find_copy(relid), "generated");
+	return find_described_text(relid, "generated");
+}
 
-	return names != NULL && names->type == jbvString ? pnstrdup(names->val.string.val, names->val.string.len) : NULL;
+const char *
+tk_find_spare_index(Oid relid)
+{
+	return find_described_text(relid, "spare_index");
 }
 
 bool

@@ -34,11 +34,17 @@ extern bool tk_is_relay_copy(Oid relid);
 /* Is it a copy, or being created as one?  Only for hints, because any session can make this true. */
 extern bool tk_is_altered_at_source(Oid relid);
 
+/* Returns the words that follow a step of a hint which changes the table: none, or for a copy where to take it. */
+extern const char *tk_where_to_alter(Oid relid);
+
 /* Returns a hint that alters this table, and adds where to do that if the table is a copy. */
 extern const char *tk_direct_hint_to_source(Oid relid, const char *hint);
 
 /* Is it a copy whose source publishes only inserts, whatever replica identity the copy has? */
 extern bool tk_gets_only_inserts(Oid relid);
+
+/* Names an index that such a table has at the source, and that could be its replica identity.  NULL: there is none. */
+extern const char *tk_find_spare_index(Oid relid);
 
 /* Is it a copy whose table at the source has a primary key or a replica identity among these columns? */
 extern bool tk_is_unique_at_source(Oid relid, const List *columns);

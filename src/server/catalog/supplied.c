@@ -116,12 +116,14 @@ tk_propose_storing(Oid relid)
 					quote_relay());
 }
 
-/* A table with an obstacle is not sent, and gets a snapshot or a warning when the obstacle has gone. */
+/* A table that is unlogged or has an obstacle is not sent, and gets a snapshot or a warning when that has ended. */
 bool
 tk_find_supply(int32 pipeline_id, Oid relid, TkSupply * supply)
 {
 	const TkRow *copy = find_supplied(relid);
 	const TkRow *row;
+	FormData_pg_class form;
+	bool		is_unreadable;
 	double		rows;
 
 	memset(supply, 0, sizeof(TkSupply));
@@ -129,13 +131,15 @@ tk_find_supply(int32 pipeline_id, Oid relid, TkSupply * supply)
 		return false;
 	supply->is_stalled = !tk_is_null(copy, "retry_at") ||
 		(!tk_is_null(copy, "doubt") && !DatumGetBool(tk_get_value(copy, "keeps_rows")));
-	if (!tk_is_null(copy, "obstacle"))
+	is_unreadable = !tk_is_null(copy, "obstacle") ||
+		(tk_read_class(relid, &form) && form.relpersistence == RELPERSISTENCE_UNLOGGED);
+	if (is_unreadable)
 		supply->ended_at = InvalidXLogRecPtr + 1;
 	if ((row = tk_find_row("relay_supply", OF_SNAPSHOT(pipeline_id, relid))) == NULL)
 		return true;
 	rows = (double) DatumGetInt64(tk_get_value(row, "rows_done"));
 	supply->has_begun = true;
-	supply->is_refused = DatumGetBool(tk_get_value(row, "is_refused")) || !tk_is_null(copy, "obstacle");
+	supply->is_refused = DatumGetBool(tk_get_value(row, "is_refused")) || is_unreadable;
 	supply->ended_at = DatumGetLSN(tk_get_value(row, "ended_at"));
 	supply->blocks_total = DatumGetInt64(tk_get_value(row, "bytes_total")) / BLCKSZ;
 	supply->blocks_done = (int64) ((double) supply->blocks_total * rows /

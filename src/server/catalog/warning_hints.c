@@ -4,7 +4,8 @@
  *
  * A hint has one remedy, and doc/repair.md has the others.  It proposes no repair that is sure to be refused.  It never
  * proposes to delete a topic, which other tables and programs may use too.  And it dismisses only its own kind, because
- * other warnings keep auto_repair from doing harm.
+ * other warnings keep auto_repair from doing harm.  On a relay it says which steps belong to the source, because a
+ * change of the copy's rows or definition wouldn't reach the table.
  */
 #include "postgres.h"
 
@@ -13,6 +14,7 @@
 
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/proposals.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/supplied.h"
 #include "server/catalog/warning_hints.h"
@@ -33,6 +35,7 @@ typedef struct Subject
 	const char *name;
 	const char *arguments;		/* pipeline and table */
 	const char *dismissal;
+	const char *place;			/* the words that follow a step which changes the table */
 	bool		is_outbox;
 	bool		is_compressed;
 	bool		is_comparable;	/* it has a key, and no rule shares its topic without a key_field */
@@ -77,7 +80,7 @@ describe_subject(const TkDefinition *d, const TkWarning *warning)
 	Subject		subject = {
 		.kind = kind,.name = tk_qualified_name(table),.arguments = tk_quote_arguments(d, table),
 		.dismissal = tk_propose_dismissal(d, kind, table),.is_outbox = entry != NULL && entry->outbox,
-		.is_compressed = tk_test_relation(table, tk_has_compression)
+		.place = tk_where_to_alter(table),.is_compressed = tk_test_relation(table, tk_has_compression)
 	};
 	bool		has_key = (kind == TK_WARNING_KEY_CHANGED && warning->hint != NULL) ||
 	(entry != NULL && entry->settings.nkeys > 0) || has_own_key(d, table);
@@ -123,7 +126,7 @@ propose_deletes(const Subject *s)
 		return psprintf("%s accepts the difference, " NEEDS_KEY " and a topic that is not shared.", s->dismissal);
 	hint = psprintf("%sCALL kafka.%s(%s, delete_stale => true) makes the topic equal to the table. "
 					"The topic may have the only copy of the keys that this deletes.",
-					s->kind == TK_WARNING_UNLOGGED ? "After SET LOGGED, " : "",
+					s->kind == TK_WARNING_UNLOGGED ? psprintf("After SET LOGGED%s, ", s->place) : "",
 					expired_too ? "repair_expired" : "repair", s->arguments);
 	if (!s->is_compressed)
 		return hint;
@@ -135,7 +138,7 @@ static const char *
 propose_remedy(const Subject *s)
 {
 	if (s->is_outbox && s->kind == TK_WARNING_SKIPPED)
-		return psprintf("Insert the missing events again. Then %s.", s->dismissal);
+		return psprintf("Insert the missing events again%s. Then %s.", s->place, s->dismissal);
 	if (tk_warning_remedy(s->kind) == TK_REMEDY_DISMISS || (s->is_outbox && s->kind == TK_WARNING_VALUE_NULLED))
 		return psprintf("%s.", s->dismissal);
 	return tk_warning_remedy(s->kind) == TK_REMEDY_RESYNC ? propose_rows(s) : propose_deletes(s);
@@ -169,13 +172,21 @@ propose_move(const TkDefinition *d, const TkWarning *warning)
 		psprintf("JSON has a form for such values. Move all tables and their consumers to new topics: %s.", move) : NULL;
 }
 
-/* Snapshots and repairs need the rows of the table, which without ranges only a stored copy has. */
-static const char *
-add_storing(const TkDefinition *d, Oid table, const char *hint)
+const char *
+tk_add_storing(const TkDefinition *d, Oid table, const char *hint)
 {
 	List	   *lacking = tk_has_supplied_tables() ? tk_filter_oids(tk_sent_leaves_of(d, table), tk_lacks_ranges) : NIL;
 
 	return lacking != NIL ? psprintf("%s Then %s", tk_propose_storing(linitial_oid(lacking)), hint) : hint;
+}
+
+/* After these kinds the first step is one sentence, which corrects rows.  Decoding can't tell where they are. */
+static const char *
+place_first_step(const Subject *s, const char *step)
+{
+	if ((TK_WARNING_BIT(s->kind) & TK_WARNINGS_OF_REPLACED_VALUES) == 0)
+		return step;
+	return psprintf("%.*s%s.", (int) strlen(step) - 1, step, s->place);
 }
 
 const char *
@@ -194,8 +205,8 @@ tk_make_warning_hint(const TkDefinition *d, const TkWarning *warning)
 	subject = describe_subject(d, warning);
 	hint = propose_remedy(&subject);
 	if (strstr(hint, subject.dismissal) == NULL && (warning->hint == NULL || !strstr(warning->hint, TK_STORING_HINT)))
-		hint = add_storing(d, warning->table, hint);
-	return warning->hint != NULL ? psprintf("%s Then %s", warning->hint, hint) : hint;
+		hint = tk_add_storing(d, warning->table, hint);
+	return warning->hint != NULL ? psprintf("%s Then %s", place_first_step(&subject, warning->hint), hint) : hint;
 }
 
 static bool

@@ -10,11 +10,17 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/warning_kinds.h"
 
+/* Comes before the dismissal of value_missing, if a key's last record has a placeholder and its row is gone. */
+#define TK_LOST_VALUES_HINT "No repair brings the values of rows that are gone. If consumers need them, use a backup."
+
 /*
  * The warning's own hint is the whole hint of a lasting condition or a subscription.  For other kinds it says what to
  * do before their remedy, or is NULL.  Needs SPI, in a privileged section.
  */
 extern const char *tk_make_warning_hint(const TkDefinition *d, const TkWarning *warning);
+
+/* Prefixes the hint of a snapshot or a repair with a step that stores the table, if a relay can't read it otherwise. */
+extern const char *tk_add_storing(const TkDefinition *d, Oid table, const char *hint);
 
 /* If the table has a key, makes those hints anew that date from a time without one. */
 extern void tk_renew_keyless_hints(const TkDefinition *d, Oid table);

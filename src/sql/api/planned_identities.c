@@ -16,6 +16,7 @@
 #include "sql/api/planned_identities.h"
 #include "sql/auto_join/identity_choice.h"
 #include "sql/tables/checks.h"
+#include "sql/tables/publications.h"
 
 typedef struct Planning
 {
@@ -44,6 +45,11 @@ plan_leaf(Planning *plan, Oid leaf)
 	if (provided)
 		tk_assume_identity(leaf, choice.identity.kind, choice.identity.index);
 	statement = tk_format_identity(leaf, choice.identity);
+	if (!provided && tk_find_spare_index(leaf) != NULL)
+	{
+		statement = tk_propose_first_identity(leaf);
+		choice.keyless = false;
+	}
 	found = provided ? psprintf("the pipeline will do this: %s", statement) :
 		psprintf("table %s has none", tk_qualified_name(leaf));
 	if (choice.keyless)

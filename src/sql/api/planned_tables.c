@@ -524,7 +524,7 @@ report_refused_writes(const TkPlannedPipeline *pipeline, const TkPlannedTable *t
 		name = tk_qualified_name(leaf);
 		cause = OidIsValid(tk_without_replica_identity(leaf)) ? "has no replica identity" :
 			"has a replica identity that doesn't fit its column list or row filter";
-		hint = membership->columns == NIL ? psprintf("%s;", tk_propose_wider_identity(leaf)) :
+		hint = membership->columns == NIL ? psprintf("%s;", tk_propose_first_identity(leaf)) :
 			psprintf("Choose a unique index that has only listed columns, and all that select rows: "
 					 "ALTER TABLE %s REPLICA IDENTITY USING INDEX <index>;", name);
 		if ((for_generated = tk_propose_for_generated(table->sent, membership, leaf)) != NULL)

@@ -18,6 +18,7 @@
 #include "utils/wait_event.h"
 
 #include "server/catalog/handover.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/supplied.h"
 #include "server/catalog/unfinished.h"
 #include "server/oids.h"
@@ -37,9 +38,10 @@ PG_FUNCTION_INFO_V1(tk_wait_for_snapshots);
 typedef struct Poll
 {
 	const char *pipeline;
-	Oid			relid;
+	Oid			relid;			/* invalid for all tables of the pipeline */
 	XLogRecPtr	wanted_until;	/* rows that the pipeline wants from a relay's source count up to here */
 	bool		finished;
+	bool		has_warned;
 } Poll;
 
 static const TkDefinition *
@@ -56,20 +58,39 @@ find_visible_definition(const char *name)
 	return d;
 }
 
-/* relid: invalid for all tables of the pipeline. */
-static bool
-are_finished(const TkDefinition *d, Oid relid)
+/* Tells the caller once of a table that a relay can't read, because that wait lasts until somebody acts. */
+static void
+warn_of_obstacle(Poll *poll, const List *awaited)
 {
+	for (int i = 0; i < list_length(awaited) && !poll->has_warned; i++)
+	{
+		const char *hint;
+		const char *obstacle = tk_find_copy_obstacle(list_nth_oid(awaited, i), &hint);
+
+		poll->has_warned = obstacle != NULL;
+		if (poll->has_warned)
+			ereport(WARNING,
+					(errmsg("a snapshot of pipeline \"%s\" waits: %s", poll->pipeline, obstacle),
+					 errhint("%s", hint)));
+	}
+}
+
+static bool
+are_finished(const TkDefinition *d, Poll *poll)
+{
+	Oid			relid = poll->relid;
 	TkUnfinished found = tk_find_unfinished(d, tk_options_of(d));
 	List	   *wanted = OidIsValid(relid) ? tk_oids_in_set(tk_sent_leaves_of(d, relid), found.published) :
 	found.published;
+	List	   *awaited = list_concat(tk_oids_in_set(wanted, found.begun), tk_oids_in_set(wanted, found.expected));
 
 	if (OidIsValid(relid) && wanted == NIL && !tk_publishes_table(d, relid))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(relid), d->name)));
-	return tk_oids_in_set(wanted, found.begun) == NIL && tk_oids_in_set(wanted, found.expected) == NIL &&
-		found.untold == NIL;
+	if (tk_has_relay())
+		warn_of_obstacle(poll, awaited);
+	return awaited == NIL && found.untold == NIL;
 }
 
 /* Until the pipeline has sent the changes before the call, it isn't known which rows it wants. */
@@ -104,7 +125,7 @@ look_at_snapshots(void *arg)
 	SPI_connect();
 	d = find_visible_definition(poll->pipeline);
 	tk_begin_privileged(&saved);
-	poll->finished = are_finished(d, poll->relid) && !has_wanted_rows(d, poll);
+	poll->finished = are_finished(d, poll) && !has_wanted_rows(d, poll);
 	tk_end_privileged(&saved);
 	SPI_finish();
 	PopActiveSnapshot();

@@ -20,6 +20,7 @@
 
 #include "server/catalog/members.h"
 #include "server/catalog/relay_copies.h"
+#include "server/catalog/warning_hints.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
@@ -183,12 +184,19 @@ add_unsent_tables(char *details, const List *unsent)
 static void
 refuse_repair(const TkVerifyRequest *request, const char *pipeline, const char *reason)
 {
+	const TkDefinition *d = tk_require_definition(pipeline);
+	const char *hint = psprintf("SELECT kafka.resync(%s, %s) sends all its rows again, but deletes no keys.",
+								quote_literal_cstr(pipeline), quote_literal_cstr(tk_qualified_name(request->table)));
+	Privileged	saved;
+
+	tk_begin_privileged(&saved);
+	hint = tk_add_storing(d, request->table, hint);
+	tk_end_privileged(&saved);
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("cannot repair the topic of table %s", tk_qualified_name(request->table)),
 			 errdetail("There is no verdict: %s.", reason),
-			 errhint("SELECT kafka.resync(%s, %s) sends all its rows again, but deletes no keys.",
-					 quote_literal_cstr(pipeline), quote_literal_cstr(tk_qualified_name(request->table)))));
+			 errhint("%s", hint)));
 }
 
 /* Returns the hint of a warning that a repair with delete_stale has not settled, or NULL. */

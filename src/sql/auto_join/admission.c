@@ -49,6 +49,17 @@ change_definition(const TkDefinition *d)
 	return tk_share_definition(d->pipeline_id);
 }
 
+/* A copy must stay with the role kafka_relay.  No event trigger sees a GRANT of a role, so the table must be added. */
+static const char *
+propose_ownership(const TkDefinition *d, Oid relid)
+{
+	const char *owner = quote_identifier(GetUserNameFromId(d->owner, false));
+
+	if (tk_is_altered_at_source(relid))
+		return psprintf("On the relay, run GRANT kafka_relay TO %s. Then %s.", owner, tk_propose_adding(d, relid, NULL));
+	return psprintf("Use ALTER TABLE %s OWNER TO %s.", tk_qualified_name(relid), owner);
+}
+
 static void
 check_owner(const TkDefinition *d, Oid relid)
 {
@@ -56,8 +67,7 @@ check_owner(const TkDefinition *d, Oid relid)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("role \"%s\", the pipeline's owner, does not own it", GetUserNameFromId(d->owner, false)),
-				 errhint("Use ALTER TABLE %s OWNER TO %s.", tk_qualified_name(relid),
-						 quote_identifier(GetUserNameFromId(d->owner, false)))));
+				 errhint("%s", propose_ownership(d, relid))));
 }
 
 void

@@ -25,6 +25,7 @@
 #include "server/catalog/journal.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/proposals.h"
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warning_hints.h"
 #include "server/catalog/warnings.h"
@@ -377,7 +378,7 @@ warn_of_stranger(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 	const char *hint = propose_adding(d, relid, vacated);
 
 	if (tk_find_sending(d, relid).fate == TK_TABLE_UNLOGGED)
-		hint = psprintf("ALTER TABLE %s SET LOGGED. If the warning stays: %s", table, hint);
+		hint = psprintf("ALTER TABLE %s SET LOGGED%s. If the warning stays: %s", table, tk_where_to_alter(relid), hint);
 	tk_warn_not_sent(d, relid, psprintf("table %s " BY_NAME ", but is not sent", table), hint);
 }
 

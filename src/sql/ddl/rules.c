@@ -15,6 +15,7 @@
 
 #include "utils/builtins.h"
 
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/snapshot_state.h"
 #include "server/catalog/warnings.h"
@@ -250,9 +251,9 @@ warn_by_rule(const TkSentTable *table, const Rule *rule, const TkDetail *detail,
 	else if (rule->hint != NULL)
 		warning.hint = fill_in(rule->hint, table, detail);
 	else if (rule->kind == TK_WARNING_KEY_CHANGED && OidIsValid(tk_without_replica_identity(table->relid)))
-		warning.hint = tk_is_known_as_compacted(table) ?
-			"Give the table a key again before it gets a row, because a compacted topic takes none without a key." :
-			"Give the table a key again.";
+		warning.hint = psprintf("Give the table a key again%s%s.", tk_where_to_alter(table->relid),
+								tk_is_known_as_compacted(table) ?
+								" before it gets a row, because a compacted topic takes none without a key" : "");
 	tk_warn(table->d, &warning);
 }
 

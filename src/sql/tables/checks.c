@@ -30,6 +30,9 @@
 #include "records/envelope/encode_row.h"
 #include "records/route.h"
 #include "server/catalog/members.h"
+#include "server/catalog/relay_copies.h"
+#include "server/catalog/rows.h"
+#include "server/catalog/warning_messages.h"
 #include "server/locks.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
@@ -228,6 +231,35 @@ tk_without_replica_identity(Oid relid)
 	return InvalidOid;
 }
 
+#define IDENTITY_HINT "If it can't get a primary key, use "
+
+static const char *
+propose_identity(Oid lacking)
+{
+	return psprintf(IDENTITY_HINT "%s%s.", tk_propose_first_identity(lacking), tk_where_to_alter(lacking));
+}
+
+/* A table that has not joined keeps the hint of its refusal, and no review sees that table. */
+void
+tk_renew_identity_hints(const TkDefinition *d, Oid leaf)
+{
+	ListCell   *table;
+	ListCell   *lc;
+
+	foreach(table, tk_tables_above(list_make1_oid(leaf)))
+	{
+		foreach(lc, tk_find_warnings(d->pipeline_id, lfirst_oid(table), TK_WARNING_NOT_SENT))
+		{
+			const char *hint = tk_get_text(lfirst(lc), "hint");
+			Oid			lacking = tk_without_replica_identity(lfirst_oid(table));
+
+			if (OidIsValid(lacking) && hint != NULL && strncmp(hint, IDENTITY_HINT, strlen(IDENTITY_HINT)) == 0)
+				(void) tk_update_row(lfirst(lc),
+									 TK_CELLS(TK_CELL("hint", CStringGetTextDatum(propose_identity(lacking)))));
+		}
+	}
+}
+
 void
 tk_check_replica_identity(const char *pipeline, Oid relid, int operations)
 {
@@ -242,8 +274,7 @@ tk_check_replica_identity(const char *pipeline, Oid relid, int operations)
 				 errmsg("table %s has no replica identity, so pipeline \"%s\" can't publish its updates and deletes",
 						tk_qualified_name(lacking), pipeline),
 				 errdetail("PostgreSQL would refuse every UPDATE and DELETE of the table."),
-				 errhint("If it can't get a primary key, use %s%s.",
-						 tk_propose_wider_identity(lacking), tk_where_to_alter(lacking))));
+				 errhint("%s", propose_identity(lacking))));
 }
 
 bool

@@ -81,6 +81,9 @@ extern bool tk_is_table_of(Oid relid, Oid role);
 extern Oid	tk_without_replica_identity(Oid relid);
 extern void tk_check_replica_identity(const char *pipeline, Oid relid, int operations);
 
+/* Makes the hint of that error anew in the warnings that have it, because the table of a copy has other indexes now. */
+extern void tk_renew_identity_hints(const TkDefinition *d, Oid leaf);
+
 /* Do old rows of the table have the column in the WAL? */
 extern bool tk_is_column_logged(Relation root, char *column);
 

@@ -189,12 +189,6 @@ tk_may_get_full_identity(Oid leaf)
 }
 
 const char *
-tk_where_to_alter(Oid relid)
-{
-	return tk_is_altered_at_source(relid) ? " at the source" : "";
-}
-
-const char *
 tk_where_to_widen(Oid relid)
 {
 	if (!tk_is_unstored(relid) || tk_gets_only_inserts(relid))
@@ -207,6 +201,17 @@ tk_propose_wider_identity(Oid leaf)
 {
 	return psprintf("ALTER TABLE %s REPLICA IDENTITY %s", tk_qualified_name(leaf),
 					tk_may_get_full_identity(leaf) ? "FULL" : "USING INDEX <unique index with the needed columns>");
+}
+
+/* A copy lacks the other unique indexes of its table, so with FULL its records would have no key. */
+char *
+tk_propose_first_identity(Oid leaf)
+{
+	const char *index = tk_find_spare_index(leaf);
+
+	if (index == NULL)
+		return tk_propose_wider_identity(leaf);
+	return psprintf("ALTER TABLE %s REPLICA IDENTITY USING INDEX %s", tk_qualified_name(leaf), quote_identifier(index));
 }
 
 bool

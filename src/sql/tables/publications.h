@@ -57,10 +57,10 @@ extern bool tk_may_get_full_identity(Oid leaf);
 /* For a hint: returns the ALTER TABLE that lets the replica identity log more columns, and keeps the table writable. */
 extern char *tk_propose_wider_identity(Oid leaf);
 
-/* Returns the words that follow such a statement in a hint: none, or for a relay's copy where to run it. */
-extern const char *tk_where_to_alter(Oid relid);
+/* The same for a table that may have no replica identity at all */
+extern char *tk_propose_first_identity(Oid leaf);
 
-/* The same for a wider replica identity, which a stored copy can also get on the relay */
+/* Like tk_where_to_alter(), for a wider replica identity, which a stored copy can also get on the relay */
 extern const char *tk_where_to_widen(Oid relid);
 
 #endif							/* TK_PUBLICATIONS_H */

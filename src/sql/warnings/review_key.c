@@ -185,6 +185,9 @@ suggest_identity(Relation member, const TkMembership *membership)
 	bool		by_default = member->rd_rel->relreplident == REPLICA_IDENTITY_DEFAULT;
 	const char *key = "Add a primary key";
 
+	if (membership->columns == NIL && membership->filter == NULL &&
+		tk_find_spare_index(RelationGetRelid(member)) != NULL)
+		return psprintf("Use %s.", tk_propose_first_identity(RelationGetRelid(member)));
 	if (membership->columns == NIL && by_default && tk_primary_key(member) == NIL)
 		return psprintf("Use ALTER TABLE %s " TK_ADD_PRIMARY_KEY ".", tk_qualified_name(RelationGetRelid(member)));
 	if (membership->columns == NIL)

@@ -17,6 +17,7 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "server/catalog/relay_copies.h"
 #include "server/catalog/warning_hints.h"
 #include "sql/warnings/review.h"
 
@@ -53,7 +54,8 @@ tk_review_outbox(TkReview *review)
 		tk_add_finding(review, TK_WARNING_EVENTS_MOVE,
 					   psprintf("an UPDATE that moves a row of outbox %s to another partition sends its event again",
 								tk_qualified_name(member)),
-					   psprintf("Partition it by a column that never changes. If its partition key is one, %s.",
+					   psprintf("Partition it by a column that never changes%s. If its partition key is one, %s.",
+								tk_where_to_alter(review->table->relid),
 								tk_propose_dismissal(review->table->d, TK_WARNING_EVENTS_MOVE, review->table->relid)));
 	}
 	ReleaseSysCache(row);
