@@ -56,6 +56,7 @@ typedef struct TkFindings
 {
 	int64		keys[TK_FINDINGS];
 	int64		cut;			/* different rows whose records have a cut value */
+	bool		has_lost_values;	/* a stale key ends with a placeholder, and the pipeline sends no deletes */
 	int64		not_ours;		/* stale keys that may be another table's or server's */
 	int64		earlier_keys;	/* stale keys that auto_repair must keep (earlier_keys.c) */
 	bool		protects_former;	/* auto_repair must also keep all former keys (tenants.c) */

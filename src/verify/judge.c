@@ -214,6 +214,17 @@ is_truncated(const TkComparison *c, const Key *key, const TkItem *record)
 }
 
 static bool
+has_placeholder(const TkItem *record)
+{
+	for (int i = 0; i < record->ncolumns; i++)
+	{
+		if ((record->columns[i] & TK_DIGEST_UNKNOWN) != 0)
+			return true;
+	}
+	return false;
+}
+
+static bool
 has_all_values(const TkItem *record)
 {
 	for (int i = 0; i < record->ncolumns; i++)
@@ -425,6 +436,7 @@ judge_key(Judging *judging)
 	if (finding == TK_FOUND_STALE)
 	{
 		add_stale_records(c, key);
+		c->found.has_lost_values |= c->loses_values && (c->operations & TK_OP_DELETE) == 0 && has_placeholder(record);
 		flags = c->stale_records != NULL ? TK_ITEM_WAS_STALE : 0;
 	}
 	else if (finding != TK_FOUND_UNSETTLED && (finding != TK_FOUND_EXPIRED || c->sends_expired) &&

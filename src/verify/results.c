@@ -226,7 +226,7 @@ settle_warnings(const TkComparison *c)
 	if (c->misplaced > 0 || c->tenants.has_doubt)
 		kinds &= ~TK_WARNINGS_OF_MISPLACED;
 	of_keyless = has_keyless_rows(c) ? kinds & TK_WARNINGS_OF_MISPLACED : 0;
-	if (c->loses_values && !c->request->repair)
+	if (c->found.has_lost_values || (c->loses_values && !c->request->repair))
 		kinds &= ~TK_WARNING_BIT(TK_WARNING_VALUE_MISSING);
 	if ((c->no_verdict != NULL && !c->resent) ||
 		keys[TK_FOUND_MISSING] + keys[TK_FOUND_DIFFERENT] + keys[TK_FOUND_EXPIRED] + keys[TK_FOUND_UNSETTLED] > 0)
@@ -235,6 +235,8 @@ settle_warnings(const TkComparison *c)
 		tk_settle_verified(tk_pipeline->definition, c->relid, c->seen_warnings, kinds & ~of_keyless);
 	replace_hints(c, of_keyless, "All rows have come again with a key, and no delete reaches their earlier records. "
 				  "Let consumers discard what they have from the records without a key.");
+	if (c->found.has_lost_values)
+		replace_hints(c, TK_WARNING_BIT(TK_WARNING_VALUE_MISSING), TK_LOST_VALUES_HINT);
 
 	/*
 	 * Only a call of kafka.repair() shows that the keys can't be deleted, because auto_repair spares more keys.

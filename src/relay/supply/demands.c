@@ -18,6 +18,7 @@
 #include "relay/ranges/reader.h"
 #include "relay/supply/demands.h"
 #include "relay/supply/held.h"
+#include "relay/supply/lost_values.h"
 #include "relay/supply/wipe.h"
 #include "relay/watch.h"
 #include "server/catalog/members.h"
@@ -127,6 +128,17 @@ hold_rows(void *arg)
 	return false;
 }
 
+/* Has a row that was asked for by its key been missing in the read, or left that key since? */
+static bool
+lacks_wanted_row(const Supply * supply)
+{
+	if (supply->read.asked == NULL)
+		return false;
+	return supply->held.has_left_key ||
+		tk_int_at(tk_relay_query("SELECT array_length($1::text[], 1)", TK_ARGS(supply->read.asked)), 0, 0) >
+		list_length(supply->held.rows);
+}
+
 /* Returns false if the snapshot has begun again meanwhile. */
 static bool
 pass_rows(void *arg)
@@ -137,6 +149,8 @@ pass_rows(void *arg)
 	read->bytes = Max(read->bytes, (int64) supply->held.bytes);
 	tk_pass_held_rows(read, &supply->held, supply->head);
 	TK_FAILPOINT(RELAY_SUPPLY_WRITTEN);
+	if (lacks_wanted_row(supply))
+		tk_warn_of_lost_values(supply->head.pipeline_id, read->doubt->table.copy);
 	return tk_bool_at(tk_relay_query("SELECT kafka.relay_conclude_supply($1::jsonb || $2::jsonb || $3::jsonb || "
 									 "$4::jsonb || jsonb_build_object('rows', $5::integer), $6::text[])",
 									 TK_ARGS(supply->demand, read->request, read->notes, tk_describe_cost(read),

@@ -199,15 +199,21 @@ apply_change(Replay *replay, StringInfo rest)
 {
 	HeapTuple	old = tk_copy_passed_row(rest);
 	HeapTuple	new = tk_copy_passed_row(rest);
+	const char *before;
+	const char *after;
 	ListCell   *cell;
 
 	if (replay->places == NULL)
 		index_rows(replay);
-	cell = take_place(replay, print_identity(replay, old != NULL ? old : new));
-	if (cell != NULL)
+	before = print_identity(replay, old != NULL ? old : new);
+	after = new != NULL ? print_identity(replay, new) : NULL;
+	if ((cell = take_place(replay, before)) != NULL)
+	{
 		replace_row(replay->held, cell, complete_row(RelationGetDescr(replay->copy), lfirst(cell), new));
-	if (new != NULL)
-		give_place(replay, print_identity(replay, new), cell);
+		replay->held->has_left_key |= after == NULL || strcmp(before, after) != 0;
+	}
+	if (after != NULL)
+		give_place(replay, after, cell);
 }
 
 static bool

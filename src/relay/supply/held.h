@@ -18,6 +18,7 @@ typedef struct TkHeldRows
 	Oid			file;			/* of the copy */
 	TkSupplyKey key;			/* by which the source reads; the caller sets it */
 	List	   *rows;			/* of HeapTuple; NULL: the row was deleted */
+	bool		has_left_key;	/* a change has deleted one of the rows, or given it another key */
 	Size		bytes;
 	char	   *last;			/* the key of the last row that was read, as an array's text; NULL: none */
 } TkHeldRows;

@@ -21,6 +21,7 @@
 #include "relay/copy_rows.h"
 #include "relay/definition.h"
 #include "relay/rows.h"
+#include "relay/supply/lost_values.h"
 #include "relay/supply/stored_rows.h"
 #include "relay/trouble.h"
 #include "server/catalog/supplied.h"
@@ -77,6 +78,7 @@ pass_rows(Relation copy, TkSupplyHead head, TkTextRows key, TkTextRows wanted)
 {
 	StringInfo	message = tk_begin_passed_rows(copy, TK_PASSED_SUPPLY, InvalidTransactionId);
 	ArrayBuildState *rest = initArrayResult(TEXTOID, CurrentMemoryContext, false);
+	bool		lacks_row = false;
 	int			i;
 
 	appendBinaryStringInfo(message, (const char *) &head, sizeof(head));
@@ -88,9 +90,12 @@ pass_rows(Relation copy, TkSupplyHead head, TkTextRows key, TkTextRows wanted)
 
 		if (row != NULL)
 			tk_append_passed_row(message, row, tk_make_passed_note(copy, unknown, 0));
+		lacks_row |= row == NULL;
 	}
 	PopActiveSnapshot();
 	tk_write_passed_rows(message);
+	if (lacks_row)
+		tk_warn_of_lost_values(head.pipeline_id, RelationGetRelid(copy));
 	for (; i < wanted.nrows; i++)
 		(void) accumArrayResult(rest, CStringGetTextDatum(wanted.values[i]), false, TEXTOID, rest->mcontext);
 	return makeArrayResult(rest, CurrentMemoryContext);
