@@ -1,5 +1,5 @@
-# For warnings/hints.pl: how each kind of warning about a table is provoked, and the ways that its hint and the
-# manual offer.
+# For warnings/hints.pl and managed/unstored_hints.pl: how each kind of warning about a table is provoked, and the ways
+# that its hint and the manual offer.
 #
 # A case has these fields. In its SQL %t is the table, %p the pipeline, and %s both as arguments.
 #

@@ -1,5 +1,5 @@
 # Takes the statements out of a hint, and runs them as they stand. warnings/hints.pl does so for each kind of warning
-# and each state.
+# and each state, and managed/unstored_hints.pl for a relay.
 package Hints;
 
 use strict;
@@ -28,9 +28,26 @@ sub list_statements
 	return @statements;
 }
 
+# Runs a step on the server that its hint names. On a relay a step that changes a table must say "at the source".
+sub run_step
+{
+	my ($node, $hint, $words, $sql, %in) = @_;
+	my $source = delete $in{source};
+
+	return query($node, $sql, %in) if !$source || $sql =~ /^(?:CALL|SELECT) kafka\./;
+	$sql =~ s/ at the source$//
+	  or $hint =~ /Alter the table at the source/
+	  or ($words && $hint =~ /$words[^.]* at the source/)
+	  or croak "the hint doesn't say that \"$sql\" belongs to the source: $hint";
+	query($source, $sql, %in);
+	query($node, q(SELECT kafka.wait_for_relay(relay, '1min') FROM kafka.relays), %in);
+	return;
+}
+
 # follow_hint($node, $hint, [steps], database => ...) dies unless each step succeeds. A step is a pattern that chooses
 # one of the hint's statements. Where the hint leaves the work to the user, it is [pattern of these words, SQL or code].
 # If the chosen statement has a <placeholder>, the step is [pattern, reference to its value].
+# If $node is a relay, pass its source too: source => $source.
 sub follow_hint
 {
 	my ($node, $hint, $steps, %in) = @_;
@@ -47,7 +64,7 @@ sub follow_hint
 		croak 'the hint lacks ' . ($words // $step) . ": $hint" if !$work || ($words && $hint !~ $words);
 		$work =~ s/<[\w ]+>/$value/ or croak "no placeholder in: $work" if defined $value;
 		if   (ref $work) { $work->() }
-		else             { query($node, $work, %in) }
+		else             { run_step($node, $hint, $words, $work, %in) }
 	}
 	return;
 }
@@ -70,7 +87,7 @@ sub follow_warning_hint
 {
 	my ($node, $table, $kind, $steps, %in) = @_;
 	my $shown = qq(SELECT hint FROM kafka.warnings WHERE "table" = '$table'::regclass AND kind = '$kind');
-	my $hint = wait_until { query($node, $shown, %in) } "the warning $kind of $table";
+	my $hint = wait_until { query($node, $shown, database => $in{database}) } "the warning $kind of $table";
 
 	croak "more than one remedy in the hint: $hint" if $hint =~ /\bOr\b|[,;] or /;
 	return follow_hint($node, $hint, $steps, %in);
