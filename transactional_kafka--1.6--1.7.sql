@@ -207,6 +207,61 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_step(regclass, jsonb, bigint) IS 'internal: the next step of a copy by ranges';
 
+CREATE OR REPLACE FUNCTION kafka.relay_choose_supply(demand jsonb, plan jsonb, most_bytes bigint, OUT request jsonb, OUT keys text,
+	OUT state jsonb, OUT key smallint[], OUT refusal text, OUT hint text)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	c kafka.relay_supply;
+	found_row record;
+	wanted record;
+	most integer;
+BEGIN
+	key := kafka.relay_map_key((demand ->> 'copy')::oid, plan -> 'key');
+	INSERT INTO kafka.relay_supply AS s (pipeline_id, "table", by_keys, source_key, rows_total, bytes_total)
+	VALUES ((demand ->> 'pipeline')::integer, (demand ->> 'copy')::oid, (demand ->> 'by_keys')::boolean, plan -> 'key',
+		(plan ->> 'rows')::bigint, (plan ->> 'bytes')::bigint)
+	ON CONFLICT (pipeline_id, "table", by_keys) DO UPDATE
+	SET source_key = excluded.source_key, read_to = CASE s.source_key WHEN excluded.source_key THEN s.read_to END,
+		read_until = CASE s.source_key WHEN excluded.source_key THEN s.read_until END
+	RETURNING s, concat(s.ctid, s.xmin) AS version INTO found_row;
+	c := found_row.s;
+	state := jsonb_build_object('version', found_row.version);
+
+	-- Hints must know that a table has no ranges, but no description reports FORCE ROW LEVEL SECURITY.
+	UPDATE kafka.relay_table SET has_ranges = plan ? 'key'
+	WHERE "table" = c."table" AND NOT plan ? 'grant' AND coalesce(has_ranges, true) <> (plan ? 'key');
+
+	IF c.by_keys THEN
+		DELETE FROM kafka.relay_wanted w
+		WHERE (w.pipeline_id, w."table") = (c.pipeline_id, c."table")
+			AND w.key IS DISTINCT FROM relay_choose_supply.key;
+	ELSE
+		UPDATE kafka.relay_supply s SET is_read = plan ? 'is_empty', is_refused = NOT plan ? 'is_empty'
+		WHERE (s.pipeline_id, s."table", s.by_keys) = (c.pipeline_id, c."table", false) AND key IS NULL;
+	END IF;
+	IF FOUND AND key IS NOT NULL THEN
+		refusal := 'the key of the table has changed before the relay could read their rows';
+	ELSIF FOUND AND NOT plan ? 'is_empty' THEN
+		refusal := format('the relay does not store %s, and cannot read it by ranges of a unique index', c."table")
+			|| coalesce(' without ' || (plan ->> 'grant') || ' at the source', '');
+		hint := kafka.relay_propose_storing(c."table");
+	END IF;
+
+	-- The id of a change has room for 65,535 rows of a read.
+	most := kafka.relay_choose_size(c.sizes, 'read', 25000, most_bytes);
+	request := jsonb_strip_nulls(jsonb_build_object('key', c.source_key, 'limit', most, 'rows', true,
+		'after', c.read_to));
+	IF c.by_keys THEN
+		wanted := kafka.relay_take_wanted(c, key, most);
+		keys := wanted.keys;
+		state := state || jsonb_build_object('taken', wanted.taken, 'is_full', wanted.is_full);
+		request := CASE WHEN keys IS NOT NULL THEN request END;
+	ELSE
+		request := CASE WHEN key IS NOT NULL THEN request || kafka.relay_request_bounds(plan, c.read_until) END;
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_supply(jsonb, jsonb, bigint) IS 'internal: the next read for a pipeline';
+
 CREATE FUNCTION kafka.relay_compare_options(lost jsonb, own jsonb, recorded integer) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT format('had %s option "%s"',
@@ -391,6 +446,64 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_finish_heir(integer, pg_lsn, bigint) IS 'internal: gives a pipeline its position';
 
+CREATE OR REPLACE FUNCTION kafka.relay_follow_relation(relation jsonb, catalog jsonb) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	line record;
+	leaf record;
+	inferred jsonb;
+	hidden text[];
+	gone jsonb[];
+	was_dropped boolean;
+	descriptions jsonb[];
+BEGIN
+	DELETE FROM kafka.relay_table
+	WHERE source_oid = (relation ->> 'oid')::oid AND NOT EXISTS (SELECT FROM pg_class WHERE oid = "table");
+	was_dropped := FOUND;
+	SELECT array_agg(copy) AS copies, array_agg(earlier) AS earlier, array_agg(later) AS later INTO line
+	FROM kafka.relay_list_line(relation -> 'oid', catalog);
+	SELECT * INTO leaf FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later)
+	WHERE earlier -> 'oid' = relation -> 'oid';
+	IF leaf.copy IS NULL AND NOT was_dropped AND catalog -> 'tables' -> -1 -> 'bound' IS NULL
+		AND NOT catalog @> '{"never_detached": true}' AND EXISTS (
+			SELECT FROM kafka.relay_table WHERE description ? 'partitioning'
+				AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation))
+	THEN
+		RAISE 'nothing tells any more whether %.% was a partition, and of which table',
+			relation ->> 'schema', relation ->> 'name'
+			USING ERRCODE = 'no_data_found',
+			DETAIL = 'The relay has no description of the table, and the source has detached or dropped it since.',
+			HINT = 'If the source still has the table, attach it again there.';
+	ELSIF leaf.earlier IS NULL THEN
+		RETURN false;
+	END IF;
+
+	catalog := catalog || jsonb_build_object('references', kafka.relay_recall_names(catalog -> 'references', catalog),
+		'types', kafka.relay_recall_names(catalog -> 'types', catalog));
+	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy)) FROM unnest(line.copies) copy);
+	IF leaf.copy IS NULL AND leaf.later ? 'bound' AND line.later[1] IS NOT NULL THEN
+		gone := ARRAY(SELECT c FROM jsonb_array_elements(line.earlier[1] -> 'columns') c
+			WHERE kafka.relay_find_column(line.later[1], 'number', c -> 'number') IS NULL);
+	END IF;
+	IF gone <> '{}' THEN
+		leaf.earlier := kafka.relay_place_dropped(kafka.relay_list_columns(relation), gone, leaf.earlier, leaf.later,
+			hidden);
+	END IF;
+	inferred := kafka.relay_infer_table(relation, catalog, leaf.earlier, leaf.later, hidden);
+	IF inferred = leaf.earlier AND leaf.copy IS NOT NULL THEN
+		RETURN false;
+	END IF;
+	descriptions := ARRAY(SELECT t FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'type') || ARRAY(
+		SELECT d - '{digest, empty, partitions}'::text[]
+		FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later),
+			kafka.relay_infer_ancestor(l.earlier, l.later, inferred, leaf.earlier, leaf.later) d
+		WHERE d -> 'oid' <> relation -> 'oid' AND (d <> l.earlier OR l.copy IS NULL));
+	PERFORM kafka.relay_follow(jsonb_build_object('late', true,
+		'descriptions', descriptions || (inferred - '{digest, empty}'::text[])));
+	RETURN true;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_relation(jsonb, jsonb) IS 'internal: alters a copy by a Relation message';
+
 CREATE OR REPLACE FUNCTION kafka.relay_list_differences(p kafka.pipeline) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 	WITH noted (former, edition) AS (
@@ -463,6 +576,36 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_shared_options() IS 'internal: the options that a successor must have too';
 REVOKE ALL ON FUNCTION kafka.relay_list_shared_options() FROM PUBLIC;
 
+CREATE OR REPLACE FUNCTION kafka.relay_store_description(known kafka.relay_table, received jsonb, notes jsonb,
+	reason text, hint text)
+RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	UPDATE kafka.relay_table t
+	SET description = received - '{attached_empty, missing_types, moved_empty, succeeds, written}'::text[]
+			- '{published_before, repeatable, snapshot, unattached, xid}'::text[]
+			|| notes,
+		obstacle = reason, obstacle_hint = hint,
+		doubt = CASE WHEN received -> 'logged' = 'false' THEN NULL ELSE doubt END,
+		inserts_only = received ? 'inserts_only',
+		has_ranges = CASE WHEN (received -> 'primary_key', received -> 'identity_index')
+			IS NOT DISTINCT FROM (t.description -> 'primary_key', t.description -> 'identity_index')
+			THEN has_ranges END,
+		primary_key = nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'primary_key' -> 'columns')), '{}'),
+		identity_index =
+			nullif(ARRAY(SELECT jsonb_array_elements_text(received -> 'identity_index' -> 'columns')), '{}')
+	WHERE t."table" = known."table";
+	IF (reason, hint) IS DISTINCT FROM (known.obstacle, known.obstacle_hint)
+		OR received ? 'inserts_only' <> known.inserts_only
+		OR received -> 'spare_index' IS DISTINCT FROM known.description -> 'spare_index'
+		OR (received ? 'partitioning' AND (received -> 'primary_key', received -> 'identity_index')
+			IS DISTINCT FROM (known.description -> 'primary_key', known.description -> 'identity_index'))
+	THEN
+		PERFORM kafka.relay_review(known."table");
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_store_description(kafka.relay_table, jsonb, jsonb, text, text) IS
+'internal: stores the description and the obstacle of a copy';
+
 CREATE OR REPLACE FUNCTION kafka.relay_tend_adoption(applied pg_lsn, OUT reason text, OUT hint text)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -487,6 +630,38 @@ BEGIN
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_tend_adoption(pg_lsn) IS 'internal: takes the next step of an adoption';
+
+CREATE OR REPLACE FUNCTION kafka.relay_tidy_supply(is_idle boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+DECLARE
+	copy regclass;
+BEGIN
+	IF pg_relation_size('kafka.relay_supply') + pg_relation_size('kafka.relay_wanted') > 0 THEN
+		UPDATE kafka.relay_supply SET ended_at = pg_current_wal_insert_lsn() WHERE is_read AND ended_at IS NULL;
+		DELETE FROM kafka.relay_wanted
+		WHERE "table" NOT IN (SELECT "table" FROM kafka.relay_table)
+			OR (SELECT relpersistence FROM pg_class WHERE oid = "table") = 'u'
+			OR pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline);
+		DELETE FROM kafka.relay_supply WHERE ctid = ANY (ARRAY(
+			SELECT ctid FROM kafka.relay_supply c
+			WHERE CASE WHEN by_keys THEN is_idle OR "table" NOT IN (SELECT "table" FROM kafka.relay_table)
+				ELSE (pipeline_id, "table") NOT IN (
+					SELECT pipeline_id, "table" FROM kafka.snapshot WHERE finished_at IS NULL) END
+			FOR UPDATE SKIP LOCKED));
+	END IF;
+
+	-- Nobody waits for the read that has failed.
+	FOR copy IN
+		UPDATE kafka.relay_table t SET failure = NULL, retry_at = NULL
+		WHERE is_supplied AND doubt IS NULL AND retry_at IS NOT NULL
+			AND "table" NOT IN (SELECT "table" FROM kafka.relay_wanted)
+			AND "table" NOT IN (SELECT "table" FROM kafka.snapshot WHERE finished_at IS NULL)
+		RETURNING "table"
+	LOOP
+		PERFORM kafka.relay_review(copy);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_tidy_supply(boolean) IS 'internal: ends and forgets the reads for pipelines';
 
 -- End of the generated part
 

@@ -228,6 +228,9 @@ judge(const TkProgress *progress, const TkRemembered *mine, bool settled)
 	if (tk_pipeline->accepting || tk_pipeline->accepted_elsewhere)
 		return TK_VERDICT_GO;
 	verdict = tk_judge(progress, mine, settled, reason, sizeof(reason));
+	if (verdict == TK_VERDICT_DIVERGED && tk_pipeline->relayed != NULL && progress != NULL)
+		tk_pipeline->relayed->is_outrun = progress->checkpoint >= mine->committed ||
+			strcmp(progress->uuid, mine->uuid) != 0;
 	if (verdict == TK_VERDICT_DIVERGED)
 		tk_stop_sticky(TK_STATE_DIVERGED, propose_position(progress, mine), "%s", reason);
 	if (verdict == TK_VERDICT_FENCED)

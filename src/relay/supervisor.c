@@ -26,6 +26,7 @@
 #include "relay/meeting.h"
 #include "relay/ranges/reader.h"
 #include "relay/ranges/turn.h"
+#include "relay/restored.h"
 #include "relay/settings.h"
 #include "relay/source.h"
 #include "relay/subscription.h"
@@ -238,7 +239,8 @@ follow_source(void)
 		if (state.survey || tk_has_source_objects())
 			tk_survey_source(relay, state.survey, tk_is_stream_intact() && is_near_source(&state));
 		tk_relay_commit();
-		tk_tend_handover(relay, &state);
+		if (!tk_may_be_restored(tk_control, relay))
+			tk_tend_handover(relay, &state);
 		tk_relay_commit();
 		look_us = tk_deadline_in(relay->adopts ? ADOPTION_MS :
 								 tk_is_stream_intact() && is_near_source(&state) ? mend_copies() : TK_HEARTBEAT_MS);

@@ -174,13 +174,20 @@ tk_await_copies(const char *name, bool has_streamed)
 {
 	Wait		wait = begin_procedure_wait(name);
 	TkTextRows	left_out;
+	TkRelayState state;
 
 	/* Once the stream has worked, a failure would throw away what has been copied. */
 	wait.outlasts_outages = has_streamed;
 	(void) await_heartbeat(&wait, false);
 	wait.outlasts_outages = true;
 	(void) await_doubts(&wait);
-	left_out = tk_relay_query("SELECT reason, hint FROM kafka.relay_tables WHERE state = 'not_copied'", TK_NO_ARGS);
+
+	/* A table that isn't stored has not been read yet, so only the relay's state names a right that it lacks. */
+	(void) tk_read_relay_state(&state);
+	left_out = tk_relay_query("WITH t AS (SELECT reason, hint FROM kafka.relay_tables WHERE state = 'not_copied') "
+							  "TABLE t UNION ALL SELECT $2, $3 WHERE $1 = 'incomplete' "
+							  "AND NOT EXISTS (SELECT FROM t WHERE hint = $3)",
+							  TK_ARGS(state.trouble.state, state.trouble.reason, state.trouble.hint));
 	for (int i = 0; i < left_out.nrows; i++)
 		ereport(WARNING,
 				(errmsg("relay \"%s\": %s", name, tk_text_at(left_out, i, 0)),

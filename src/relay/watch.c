@@ -230,7 +230,7 @@ show_break(TkTextRows answer, const TkRelayState *state)
 							tk_propose_installation(watched));
 	else if (!watched->attached)
 		tk_show_relay_state(watched, "failed", "its subscription has no tables, as after pg_upgrade or an interrupted "
-							"resync", tk_propose_resync(watched));
+							"resync", tk_propose_attaching(watched));
 	else if (!tk_bool_at(answer, 0, HAS_PUBLICATIONS))
 		tk_show_relay_state(watched, "failed", "its publications at the source were dropped or altered",
 							tk_propose_installation(watched));

@@ -90,6 +90,7 @@ BEGIN
 		'partitions', CASE c.relkind WHEN 'p' THEN kafka_relay_NAME.list_partitions(relid) END,
 		'membership', membership::bigint,
 		'inserts_only', nullif(c.relkind = 'r' AND kafka_relay_NAME.choose_publication(relid) = 'inserts', false),
+		'spare_index', kafka_relay_NAME.find_spare_index(relid),
 		'awaits_identity', nullif(kafka_relay_NAME.choose_identity(relid) IS NOT NULL, false),
 		'provisional', nullif(kafka_relay_NAME.is_provisional(relid), false),
 		'generated_identity', nullif(kafka_relay_NAME.has_generated_identity(relid), false),
