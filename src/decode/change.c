@@ -271,6 +271,7 @@ decode_row(TkTuples *tuples)
 		}
 		tuples->operation = TK_INSERT;
 		tuples->as_snapshot = true;
+		tuples->replaced = tuples->old;
 		tuples->old = NULL;
 		tuples->id.op = 'c';
 		table = tk_get_table(tuples->relation, TK_OP_INSERT);
@@ -281,14 +282,14 @@ decode_row(TkTuples *tuples)
 		return;
 	tk_review_key_holders(table);
 	sent = is_sent(table, tuples);
-	if (sent && unlikely(is_contested_event(table, tuples)) && tk_was_event_sent(table, tuples))
-		return;
 
 	/* An existing row needs its TOASTed values now.  So does a row filter for inserts, which may name any column. */
 	if (tuples->new != NULL && HeapTupleHasExternal(tuples->new) &&
 		(tuples->id.op == 'r' || (tuples->as_snapshot && (table->filtered || tk_has_other_plugin()))) &&
 		(sent || (tk_has_other_plugin() && table->published == 0)))
 		tuples->new = tk_add_toasted(table, tuples);
+	if (sent && unlikely(is_contested_event(table, tuples)) && tk_skip_sent_event(table, tuples))
+		return;
 
 	if (unlikely(always_pgoutput || table->filtered))
 		read_by_pgoutput(table, tuples);

@@ -21,6 +21,7 @@ typedef struct TkCopiedTable
 	Oid			filenode;		/* the set belongs to this file of the table */
 	TkSnapshotSet set;			/* the transactions whose rows are copied */
 	uint64		last_row;		/* see TkSnapshotBounds */
+	bool		overlaps_stream;	/* the set may have transactions whose events the stream has sent */
 	bool		doubted;		/* a frozen row was counted as a repetition */
 	int64		rows;			/* that this process has copied */
 	XLogRecPtr	horizon;		/* the last ones were read when the WAL ended here */

@@ -22,8 +22,11 @@ typedef struct TkEventBatch
 	StringInfoData hashes;
 } TkEventBatch;
 
-/* Both are for a new row of an outbox whose snapshot is not finished.  In doubt its event was not sent. */
-extern bool tk_was_event_sent(const TkTable *table, const TkTuples *tuples);
+/*
+ * Both are for a new row of an outbox whose snapshot is not finished.  The first returns true if the row's event was
+ * sent, and the caller must then leave the row out.  In doubt it returns false.
+ */
+extern bool tk_skip_sent_event(const TkTable *table, const TkTuples *tuples);
 extern void tk_note_sent_event(const TkTable *table, const TkTuples *tuples);
 
 /* Returns the oldest batch of this checkpoint or an earlier one, or NULL.  The second function frees that batch. */

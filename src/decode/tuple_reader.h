@@ -29,6 +29,7 @@ typedef struct TkTuples
 	XLogRecPtr	lsn;			/* the position that its records name */
 	HeapTuple	old;			/* NULL: the WAL has none */
 	HeapTuple	new;			/* NULL: a DELETE */
+	HeapTuple	replaced;		/* with as_snapshot, the UPDATE's old row; or NULL */
 	const TkUnknownValues *unknown; /* NULL: each null of the tuples is one */
 } TkTuples;
 

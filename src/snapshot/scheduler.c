@@ -106,6 +106,7 @@ describe_snapshot(const TkSnapshot *snapshot)
 	table->name = MemoryContextStrdup(context, name);
 	table->filenode = snapshot->bounds.file;
 	table->last_row = (uint64) snapshot->bounds.last_row;
+	table->overlaps_stream = snapshot->repetition != TK_REPEAT_NONE && snapshot->repetition != TK_REPEAT_RESYNC;
 	tk_parse_set(snapshot->bounds.set, &table->set);
 	return table;
 }

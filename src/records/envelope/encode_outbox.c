@@ -114,6 +114,19 @@ tk_outbox_plan(const TkEncodeOptions *options, const TkOutboxLayout *layout, TkR
 	return true;
 }
 
+bool
+tk_outbox_has_column(const TkRelation *relation, int column)
+{
+	const TkOutboxPlan *plan = relation->outbox.plan;
+
+	for (int i = 0; i < plan->layout->nparts; i++)
+	{
+		if (plan->columns[i] == column)
+			return true;
+	}
+	return false;
+}
+
 void
 tk_outbox_free_plan(TkOutboxPlan *plan)
 {

@@ -24,6 +24,9 @@ extern const TkOutboxPart *tk_outbox_find_unfit(const TkOutboxLayout *layout, co
 extern bool tk_outbox_plan(const TkEncodeOptions *options, const TkOutboxLayout *layout, TkRelation *relation);
 extern void tk_outbox_free_plan(TkOutboxPlan *plan);
 
+/* Is the column a part of the outbox's events?  column: an index into TkRelation.columns. */
+extern bool tk_outbox_has_column(const TkRelation *relation, int column);
+
 extern const TkOutboxLayout *tk_outbox_layout(const TkRelation *relation);
 
 /* Tells whether records need the column.  With "as_json": whether they have it in JSON, which must be valid UTF-8. */

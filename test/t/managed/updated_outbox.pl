@@ -105,4 +105,40 @@ is(query($relay, "SELECT mode FROM pg_locks WHERE pid = $waiter AND relation = '
 set_failpoint($relay, '');
 has_events('doubted', '... and is sent afterwards');
 
+# A table without a key is filled at a meeting, which waits for the source's open transactions. Two of these tables
+# become outboxes by taking the name of one.
+my @keyless = qw(keyless_early keyless_late keyless_swapped);
+my @meeting = (@keyless, 'keyed_swapped');
+
+query($relay, q(SELECT kafka.alter_pipeline('marked', '{"follow": "name"}')));
+query($source, "CREATE TABLE $_ (LIKE doubted INCLUDING ALL)") foreach qw(keyless_swapped keyed_swapped);
+catch_up($relay);
+add_outbox($_) foreach qw(keyless_swapped keyed_swapped);
+query($source, "DROP TABLE keyless_swapped, keyed_swapped;
+	CREATE TABLE apart.keyed_swapped (LIKE doubted INCLUDING ALL); CREATE TABLE apart.busy (id int)");
+query($source, "CREATE TABLE apart.$_ (LIKE doubted INCLUDING STORAGE); ALTER TABLE apart.$_ REPLICA IDENTITY FULL")
+  foreach @keyless;
+query($source, insert($_, 1, 3) =~ s/INTO /INTO apart./r) foreach @meeting;
+catch_up($relay);
+$writer->($_) foreach 'BEGIN', 'INSERT INTO apart.busy VALUES (1)';
+query($source, join '; ', map { "ALTER TABLE apart.$_ SET SCHEMA public" } @meeting);
+wait_until { query($relay, q(SELECT to_regclass('keyed_swapped'))) } 'the empty copies';
+add_outbox($_) foreach qw(keyless_early keyless_late);
+query($source, insert($_, 4, 6)) foreach @meeting;
+query($source, 'UPDATE keyless_early SET is_done = true WHERE id IN (1, 2, 4)');
+query($source, "UPDATE $_ SET is_done = true WHERE id IN (1, 6)") foreach qw(keyless_swapped keyed_swapped);
+query($source, insert('doubted', 4, 4));
+consume_until('outbox.event.marked_doubted', 4, settle => 0);
+query($relay, q(CALL kafka.pause('marked')));
+is(query($relay, q(SELECT count(*) FROM kafka.relay_table WHERE NOT filled AND "table"::text ~ 'keyless')), 3,
+	'the copies without a key are not filled yet');
+$writer->('ROLLBACK');
+wait_until { query($relay, 'SELECT count(doubt) FROM kafka.relay_table') == 0 } 'the copies to be filled';
+query($source, "UPDATE $_ SET is_done = true WHERE id BETWEEN 2 AND 5") foreach @meeting[ 1 .. 3 ];
+wait_until { query($relay, 'SELECT count(is_done) FROM keyed_swapped') == 6 } 'the late UPDATE';
+query($relay, q(CALL kafka.resume('marked')));
+has_events('keyless_early', 'an UPDATE before the fill of an outbox without a key repeats and loses no event');
+has_events('keyless_late', 'an UPDATE after the fill of an outbox without a key repeats and loses no event');
+has_events($_, "the table $_, which takes the name of an outbox, sends each event once") foreach @meeting[ 2, 3 ];
+
 done_testing();

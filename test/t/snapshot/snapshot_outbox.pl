@@ -96,6 +96,54 @@ query($node, 'ALTER TABLE once_rewritten ALTER done TYPE bigint');
 set_failpoint($node, '');
 has_events('once_rewritten', [ 1 .. 200 ], 'an outbox that is rewritten during its snapshot');
 
+# Without a key two events may have the same id. Here the rows 1 and 200 have, and the snapshot has sent only the first.
+sub create_keyless
+{
+	my ($name) = @_;
+
+	create_outbox($name, 200);
+	query($node, "ALTER TABLE $name DROP CONSTRAINT ${name}_pkey, REPLICA IDENTITY FULL;
+		UPDATE $name SET id = 1 WHERE id = 200");
+	return;
+}
+
+create_keyless('once_keyless');
+hold('snapshot-chunk:wait@1', sub {
+	create_pipeline($node, 'once_keyless', tables => ['once_keyless'],
+		options => { tables => { once_keyless => { route => 'outbox' } } });
+});
+query($node, <<'SQL');
+INSERT INTO once_keyless (id, payload) VALUES (201, '201');
+UPDATE once_keyless SET done = 1 WHERE id % 2 = 1;
+UPDATE once_keyless SET payload = NULL WHERE id % 2 = 1;
+UPDATE once_keyless SET done = 2 WHERE id % 3 = 0;
+SQL
+set_failpoint($node, '');
+has_events('once_keyless', [ 1 .. 201 ], 'an outbox without a key has updated rows, and two events with one id');
+
+# An open writer keeps ALTER PUBLICATION from locking the table, so the snapshot also reads rows that the stream sends.
+foreach my $name (qw(once_keyed once_unkeyed))
+{
+	my $writer = $node->background_psql('postgres');
+
+	query($node, "CREATE TABLE $name (LIKE once_updated INCLUDING ALL); CREATE PUBLICATION $name FOR TABLE $name");
+	create_pipeline($node, $name, publication => $name,
+		options => { follow => 'name', tables => { $name => { route => 'outbox' } } });
+	query($node, "DROP TABLE $name");
+	$name eq 'once_keyed' ? create_outbox($name, 200) : create_keyless($name);
+	settle($node, $name);
+	$writer->query_safe("BEGIN; INSERT INTO $name (id, payload) VALUES (201, '201')");
+	hold('reading-wal:wait', sub { query($node, "ALTER TABLE once_updated SET (fillfactor = 90)") });
+	query($node, "ALTER PUBLICATION $name ADD TABLE $name");
+	query($node, "INSERT INTO $name (id, payload) VALUES (202, '202'), (203, '203')");
+	set_failpoint($node, '');
+	wait_until { query($node, "SELECT count(*) FROM kafka.snapshot WHERE \"table\" = '$name'::regclass") }
+	'the worker to notice the table';
+	$writer->query_safe("UPDATE $name SET done = 1 WHERE id % 2 = 0; COMMIT");
+	$writer->quit;
+	has_events($name, [ 1 .. 203 ], "the outbox $name joins by ALTER PUBLICATION beside a writer");
+}
+
 query($node, q(SELECT kafka.resync('once_example')));
 has_events('once_example', [ 1, 1 ], 'resync() sends the events again');
 
