@@ -322,6 +322,28 @@ judge_options(const TkDescription *before, const TkDescription *after)
 }
 
 /*
+ * Describes the table after a change of options.  A call doesn't lock the table, so a migration may have committed
+ * since *before was made.  That migration has given its own warnings, so *before is then made again, until both
+ * descriptions are of the same columns.  The option generated_columns alters publications without a lock on the table.
+ */
+static const TkDescription *
+describe_after_options(const TkDefinition *d, const TkDescription **before)
+{
+	for (;;)
+	{
+		const TkDescription *earlier = *before;
+		const TkDescription *after = tk_describe(tk_load_sent_table(d, earlier->relid), TK_ASPECT_OPTIONS, NULL);
+
+		if (earlier->records != after->records &&
+			earlier->table->options->generated_columns == after->table->options->generated_columns)
+			*before = tk_describe_again(earlier);
+		if (*before == earlier)
+			return after;
+		CHECK_FOR_INTERRUPTS();
+	}
+}
+
+/*
  * The result also matters for a partitioned table that isn't sent itself, because its masks hold for its partitions.
  *
  * If the option children is turned off, the topic's keys are protected even if the table has no child now.  It may have
@@ -330,7 +352,7 @@ judge_options(const TkDescription *before, const TkDescription *after)
 bool
 tk_compare_table(const TkDefinition *d, const TkDescription *before)
 {
-	const TkDescription *after = tk_describe(tk_load_sent_table(d, before->relid), TK_ASPECT_OPTIONS, NULL);
+	const TkDescription *after = describe_after_options(d, &before);
 	bool		sent = tk_publishes_table(d, before->relid);
 
 	if (sent && before->records != after->records)

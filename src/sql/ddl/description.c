@@ -14,6 +14,8 @@
 #include "postgres.h"
 
 #include "catalog/pg_class.h"
+#include "storage/lmgr.h"
+#include "storage/sinval.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -22,10 +24,12 @@
 #include "records/schema/evolution.h"
 #include "records/value/mask.h"
 #include "server/catalog/proposals.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/table/column_masks.h"
 #include "server/table/field_names.h"
 #include "server/table/former_fields.h"
+#include "server/table/relatives.h"
 #include "server/table/table_topic.h"
 #include "server/table/types.h"
 #include "sql/ddl/changed_keys.h"
@@ -127,6 +131,7 @@ digest_description(TkDescription *description)
 {
 	ListCell   *lc;
 
+	description->selection = 0;
 	tk_digest_number(&description->selection, (uint64) description->operations);
 	tk_digest_number(&description->selection, description->has_children);
 	tk_digest_number(&description->selection, description->masks);
@@ -151,7 +156,7 @@ describe_options(TkDescription *description)
 	MemoryContext work = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka description",
 											   ALLOCSET_DEFAULT_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(work);
-	List	   *columns = tk_find_column_masks(table->d, table->relid, table->entry);
+	List	   *columns = tk_decide_masks(&description->mask_sources, tk_list_columns(table->relid));
 	TkRelation *shape = tk_describe_masked_shape(table, columns);
 	bool		hashed = shape != NULL && describe_records(description, shape);
 	ListCell   *lc;
@@ -211,11 +216,50 @@ tk_describe(const TkSentTable *table, TkAspect aspect, const TkCommand *command)
 	description->table = table;
 	if (aspect == TK_ASPECT_PRESENCE)
 		description->present = tk_publishes_table(table->d, table->relid);
-	else if (aspect == TK_ASPECT_OPTIONS)
-		describe_options(description);
-	else
+	else if (aspect == TK_ASPECT_COLUMNS)
 		describe_columns(description, command);
+	else
+	{
+		description->invalidations = SharedInvalidMessageCounter;
+		description->mask_sources = tk_load_mask_sources(table->d, table->relid, table->entry);
+		describe_options(description);
+	}
 	return description;
+}
+
+static bool
+keeps_out_migrations(Relation rel)
+{
+	return CheckRelationLockedByMe(rel, ShareUpdateExclusiveLock, true);
+}
+
+static bool
+may_be_altered_here(Oid relid)
+{
+	return tk_test_relation(relid, keeps_out_migrations);
+}
+
+/*
+ * The caller's own changes must not pass for a migration.  It can't change a table's publication or replica identity
+ * without a lock.  What else it may have changed is taken from the earlier description.
+ */
+const TkDescription *
+tk_describe_again(const TkDescription *earlier)
+{
+	TkDescription again = {.aspect = TK_ASPECT_OPTIONS,.pipeline_id = earlier->pipeline_id,.relid = earlier->relid};
+
+	again.invalidations = SharedInvalidMessageCounter;
+	if (again.invalidations == earlier->invalidations ||
+		tk_any_oid(tk_tables_below(list_make1_oid(earlier->relid)), may_be_altered_here))
+		return earlier;
+	again.table = earlier->table;
+	again.mask_sources = earlier->mask_sources;
+	describe_options(&again);
+	again.has_children = earlier->has_children;
+	if (again.secret != NULL && earlier->secret != NULL)
+		again.secret = earlier->secret;
+	digest_description(&again);
+	return again.records == earlier->records ? earlier : memcpy(palloc(sizeof(again)), &again, sizeof(again));
 }
 
 static bool

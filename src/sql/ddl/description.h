@@ -7,6 +7,7 @@
 
 #include "postgres.h"
 
+#include "server/table/column_masks.h"
 #include "sql/ddl/command.h"
 #include "sql/ddl/retyped.h"
 #include "sql/ddl/rules.h"
@@ -45,6 +46,8 @@ typedef struct TkDescription
 	uint64		records;		/* digest of all that tk_diff() compares */
 	const char *secret;			/* the mask_key; NULL: no column is hashed, or there is no key */
 	bool		hashed_key;
+	TkMaskSources mask_sources; /* lasts as long as "table" */
+	uint64		invalidations;	/* so many had come from committed transactions before the table was described */
 
 	/* TK_ASPECT_COLUMNS */
 	TkRelation *shape;			/* NULL: the table has no topic of its own */
@@ -56,6 +59,12 @@ typedef struct TkDescription
  * TK_ASPECT_COLUMNS.  If it renames a column, this also stores the names of the fields (server/table/field_names.h).
  */
 extern TkDescription *tk_describe(const TkSentTable *table, TkAspect aspect, const TkCommand *command);
+
+/*
+ * Describes the table of a TK_ASPECT_OPTIONS description by its present columns, and by the options and masks of that
+ * description.  Returns the argument if no migration has changed the records since.
+ */
+extern const TkDescription *tk_describe_again(const TkDescription *earlier);
 
 /* Compares two descriptions of the same aspect.  Needs SPI and privileges, because lost keys are noted. */
 extern TkDiff tk_diff(const TkDescription *before, const TkDescription *after, const TkCommand *command);

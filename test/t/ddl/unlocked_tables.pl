@@ -39,4 +39,35 @@ foreach my $case ([ plain => 'ALTER TABLE plain DROP extra' ], [ nested => 'ALTE
 	is_deeply([ values_of('id', consume_until("unlocked_$table.public.$table", 1)) ], [1], '... and its option holds');
 }
 
+# Runs a call during which a migration commits, and returns the kinds of the warnings. The lock stops the call after it
+# has described the table by the old options.
+sub warnings_beside
+{
+	my ($call, $locked, $migration) = @_;
+	my $session = $node->background_psql('postgres');
+
+	$session->query_safe("BEGIN; LOCK kafka.$locked IN SHARE MODE");
+	my $caller = background_sql($node, "SELECT kafka.$call");
+	wait_until { query($node, "SELECT count(*) FROM pg_locks WHERE relation = 'kafka.$locked'::regclass AND NOT granted
+		AND pid IN (SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend')") } 'the call to wait';
+	query($node, $migration);
+	$session->query_safe('COMMIT');
+	$session->quit;
+	$caller->{run}->finish or die $caller->{errors};
+	settle($node, 'unlocked_people');
+	return query($node, q(SELECT string_agg(kind, ' ') FROM kafka.warnings WHERE pipeline = 'unlocked_people'));
+}
+
+query($node, 'CREATE TABLE people (id int PRIMARY KEY, visits bigint, a int); INSERT INTO people VALUES (1, 1)');
+create_pipeline($node, 'unlocked_people', tables => ['people']);
+is(warnings_beside(q(alter_pipeline('unlocked_people', '{"exclude": "public.other"}')), 'pipeline',
+		'ALTER TABLE people DROP a, ADD b int'),
+	'', 'alter_pipeline() takes no migration that commits during the call for its own effect');
+is(warnings_beside(q(set_table('unlocked_people', 'people', '{"ignore_warnings": ["truncated"]}')), 'pipeline_table',
+		'ALTER TABLE people ADD c int'),
+	'', 'set_table() takes no migration that commits during the call for its own effect');
+is(warnings_beside(q(alter_pipeline('unlocked_people', '{"bigints": "string"}')), 'pipeline',
+		'ALTER TABLE people ADD d int'),
+	'rows_missing', 'an option that changes the records has its warning beside a migration');
+
 done_testing();
