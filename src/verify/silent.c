@@ -2,13 +2,18 @@
  * silent.c
  *	  Finds out whether a new file of a table that a relay doesn't store has other rows than the old one.
  *
- * The relay can't tell VACUUM FULL from ALTER ... TYPE ... USING with the same type, and only the topic has the old
- * rows.  So the repairer compares the two, also without the option auto_repair.  It sends nothing, and stores no
- * result.  A request stays in kafka.relay_comparison until the transaction that draws the conclusion.
+ * The source's catalog doesn't always tell VACUUM FULL from ALTER ... TYPE ... USING with the same type, and only the
+ * topic has the old rows.  So the repairer compares the two, also without the option auto_repair.  It sends nothing,
+ * and stores no result.  A request stays in kafka.relay_comparison until the transaction that draws the conclusion.
+ *
+ * Only the requested leaves are read.  But a record doesn't name its leaf, so only a read of all leaves shows a stale
+ * key.  If a leaf may have lost keys, a further request names the sent table itself, and stands for all its leaves.
  */
 #include "postgres.h"
 
+#include "catalog/pg_class.h"
 #include "miscadmin.h"
+#include "utils/lsyscache.h"
 
 #include "protocol/pipeline.h"
 #include "server/catalog/members.h"
@@ -50,17 +55,28 @@ find_senders(Oid leaf)
 	return senders;
 }
 
+static void
+add_request(const TkSentTable *table, Oid relid)
+{
+	tk_insert_row(REQUESTS, TK_CELLS(TK_OF_PIPELINE(table->d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)),
+									 TK_CELL("attempts", Int32GetDatum(0))));
+}
+
 void
-tk_request_silent_comparison(Oid relid)
+tk_request_silent_comparison(Oid relid, bool keeps_keys)
 {
 	Privileged	saved;
 	ListCell   *lc;
 
 	tk_begin_section(&saved);
 	foreach(lc, find_senders(relid))
-		tk_insert_row(REQUESTS, TK_CELLS(TK_OF_PIPELINE(((const TkSentTable *) lfirst(lc))->d->pipeline_id),
-										 TK_CELL("table", ObjectIdGetDatum(relid)),
-										 TK_CELL("attempts", Int32GetDatum(0))));
+	{
+		const TkSentTable *table = lfirst(lc);
+
+		add_request(table, relid);
+		if (!keeps_keys && table->relid != relid)
+			add_request(table, table->relid);
+	}
 	tk_end_section(&saved);
 }
 
@@ -159,7 +175,8 @@ conclude(Oid relid, bool has_stale_keys, const char *what)
 
 	foreach(lc, find_requests(relid))
 	{
-		if (ATTEMPTS_OF(lfirst(lc)) > 0 && tk_delete_row(lfirst(lc)))
+		if (ATTEMPTS_OF(lfirst(lc)) > 0 && tk_delete_row(lfirst(lc)) &&
+			get_rel_relkind(LEAF_OF(lfirst(lc))) != RELKIND_PARTITIONED_TABLE)
 			leaves = lappend_oid(leaves, LEAF_OF(lfirst(lc)));
 	}
 	if (what == NULL || (leaves = tk_make_oid_set(leaves)) == NIL)
@@ -196,6 +213,24 @@ tk_begin_silent_comparison(Oid relid)
 	if (attempts > ATTEMPTS_MAX)
 		tk_fail_silent_comparison(relid, "each attempt was interrupted, or the relay had doubts about the table");
 	return attempts > 0 && attempts <= ATTEMPTS_MAX;
+}
+
+/* With a row filter, the option key or partition_by, new values in any column can leave stale keys. */
+List *
+tk_choose_silent_leaves(const TkComparison *c)
+{
+	const TkTableEntry *entry = tk_load_table_entry(tk_pipeline->definition, c->relid);
+	List	   *leaves = NIL;
+	ListCell   *lc;
+
+	if (c->is_filtered || c->by_partition || (entry != NULL && entry->settings.nkeys > 0))
+		return NIL;
+	foreach(lc, find_requests(c->relid))
+	{
+		if (ATTEMPTS_OF(lfirst(lc)) > 0)
+			leaves = lappend_oid(leaves, LEAF_OF(lfirst(lc)));
+	}
+	return list_member_oid(leaves, c->relid) ? NIL : tk_make_oid_set(leaves);
 }
 
 /* Rows that the pipeline was not to send, and keys that were meant to stay, say nothing about the new file. */

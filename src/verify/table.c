@@ -43,6 +43,7 @@
 #include "verify/give_way.h"
 #include "verify/reading.h"
 #include "verify/rows.h"
+#include "verify/silent.h"
 #include "verify/supplied_leaves.h"
 #include "verify/table.h"
 #include "verify/tenants.h"
@@ -326,6 +327,26 @@ check_automatic_repair(const TkComparison *c)
 	SPI_finish();
 }
 
+static void
+choose_leaves(TkComparison *c)
+{
+	List	   *leaves;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	SPI_connect();
+	leaves = tk_choose_silent_leaves(c);
+	MemoryContextSwitchTo(TopTransactionContext);
+	c->chosen_leaves = list_copy(leaves);
+	SPI_finish();
+	PopActiveSnapshot();
+}
+
+static List *
+filter_members(const TkComparison *c, List *members)
+{
+	return c->chosen_leaves != NIL ? tk_oids_in_set(members, c->chosen_leaves) : members;
+}
+
 void
 tk_describe_compared_table(TkComparison *c)
 {
@@ -338,7 +359,9 @@ tk_describe_compared_table(TkComparison *c)
 	tk_tell_absent_from_null(tk_reader, (c->warned_kinds & REUSED_AND_MOVED) == REUSED_AND_MOVED);
 	if ((members = describe_table(c)) != NIL)
 		note_topic(c);
-	(void) tk_set_supplied_apart(c, members);
+	if (members != NIL && tk_is_silent(c->request))
+		choose_leaves(c);
+	(void) tk_set_supplied_apart(c, filter_members(c, members));
 	PushActiveSnapshot(GetTransactionSnapshot());
 	check_automatic_repair(c);
 	PopActiveSnapshot();
@@ -369,7 +392,7 @@ visit_stored_members(TkComparison *c, bool reads)
 
 	begin_step(c);
 	members = describe_table(c);
-	stored = reads ? tk_set_supplied_apart(c, members) : NIL;
+	stored = reads ? tk_set_supplied_apart(c, filter_members(c, members)) : NIL;
 
 	/*
 	 * Lock first, then take the snapshot: a rewriting ALTER TABLE makes a table look empty to older snapshots.

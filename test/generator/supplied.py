@@ -9,8 +9,6 @@ from scenario import Scenario
 KEEP_VALUES = {"child_identity", "children_not_sent", "key_not_unique", "rows_missing", "truncated", "value_missing"}
 # These statements rewrite a table without declaring it, or move it to another publication.
 RAISES_DOUBT = re.compile(r"ADD .* amount|DROP CONSTRAINT|ATTACH PARTITION")
-# Unless a survey comes between these statements, the relay can't tell which of them has made the new file.
-HIDES_NEW_FILE = re.compile(r"^(VACUUM FULL|TRUNCATE|CLUSTER) .*^ALTER ", re.DOTALL | re.MULTILINE)
 
 
 def write_script(scenario: Scenario) -> str:
@@ -31,8 +29,7 @@ def list_facts(scenario: Scenario, warns: frozenset[str]) -> dict[str, object]:
 
     An UPDATE that the source hasn't published may have moved an event behind the cursor of an outbox's snapshot.
     """
-    is_doubted = (scenario["new_values"] or "rewritten" in warns
-                  or any(each.search(write_script(scenario)) for each in (RAISES_DOUBT, HIDES_NEW_FILE)))
+    is_doubted = scenario["new_values"] or "rewritten" in warns or bool(RAISES_DOUBT.search(write_script(scenario)))
     kinds = {"rows_missing": lacks_ranges(scenario),
              "skipped": is_doubted and (not scenario["outbox"] or joins_late(scenario)),
              "value_missing": lacks_ranges(scenario) and "toasted" in scenario.features}

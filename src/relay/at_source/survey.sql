@@ -52,7 +52,8 @@ RETURNS SETOF record LANGUAGE sql STABLE AS $$
 	FROM models, LATERAL (
 		SELECT model, d ->> 'digest'
 		UNION ALL
-		SELECT (own ->> 'oid')::oid, kafka_relay_NAME.add_digest(d - 'digest' || jsonb_strip_nulls(own)) ->> 'digest'
+		SELECT (own ->> 'oid')::oid,
+			kafka_relay_NAME.add_digest((d || jsonb_strip_nulls(own)) - '{digest, stamps}'::text[]) ->> 'digest'
 		FROM jsonb_array_elements(siblings) own) t
 	ORDER BY level, t.model)
 $$;

@@ -55,6 +55,39 @@ BEGIN
 		WHERE NOT c ? 'default' AND kafka_relay_NAME.version() <> '1.4');
 END $$;
 
+-- Returns what tells VACUUM FULL from the commands that give a table a new file with other rows.  No digest covers it,
+-- because a crash or a failover resets cmin.  receiver/doubts.sql draws the conclusions.
+--
+--   columns      changes whenever a command writes a column's catalog row, as ALTER ... TYPE does
+--   keys         changes with the type of a column of a unique index, because that index is then created again
+--   publication  changes when the publication is altered; absent unless the publication sends a TRUNCATE of the table
+--   old_file     this transaction has not rewritten the table, because a rewrite reaches each index and the TOAST table
+--   cleared      the columns whose "missing" value VACUUM FULL or CLUSTER may have cleared.  These commands write the
+--                table's row as their third step, and the columns last.  ALTER ... TYPE writes the columns first.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.stamp_table(relid oid, membership oid) RETURNS jsonb
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN (
+		SELECT jsonb_strip_nulls(jsonb_build_object('columns', a.digest, 'keys', p.keys,
+			'publication', (SELECT b.xmin FROM pg_publication_rel r JOIN pg_publication b ON b.oid = r.prpubid
+				WHERE r.oid = membership AND b.pubtruncate AND NOT b.pubviaroot LIMIT 1),
+			'old_file', nullif(p.has_old, false),
+			'cleared', CASE WHEN c.cmin = '2' AND p.are_alike IS NOT FALSE THEN a.later END))
+		FROM pg_class c,
+			LATERAL (
+				SELECT encode(substr(sha256(string_agg(xidsend(xmin) || cidsend(cmin), '' ORDER BY attnum)), 1, 12),
+						'base64'),
+					jsonb_agg(attnum) FILTER (WHERE xmin = c.xmin AND cmin::text::bigint > 2)
+				FROM pg_attribute WHERE attrelid = relid AND attnum > 0) a (digest, later),
+			LATERAL (
+				SELECT jsonb_agg(id::bigint ORDER BY id) FILTER (WHERE is_unique), bool_or(age(writer) > 0),
+					bool_and(writer = c.xmin)
+				FROM (SELECT indexrelid, indisunique FROM pg_index WHERE indrelid = relid
+						UNION ALL SELECT c.reltoastrelid, false) i (id, is_unique),
+					LATERAL (SELECT xmin FROM pg_class WHERE oid = id LIMIT 1) w (writer)) p (keys, has_old, are_alike)
+		WHERE c.oid = relid AND c.relkind = 'r' LIMIT 1);
+END $$;
+
 -- Returns the descriptions of the table's types, and then that of the table.  A new "file" or "membership" tells the
 -- relay that rows may have changed outside the stream.  A table that isn't in the right publication has no
 -- "membership", and then "inserts_published" says that the stream has its inserts nevertheless.  siblings.sql must know
@@ -74,7 +107,7 @@ BEGIN
 	SELECT kafka_relay_NAME.add_digest(jsonb_strip_nulls(jsonb_build_object(
 		'is', 'table', 'oid', relid::bigint, 'schema', n.nspname, 'name', c.relname,
 		'logged', c.relpersistence = 'p' AND c.relkind <> 'f', 'file', c.relfilenode::bigint,
-		'last_column', c.relnatts, 'columns', columns,
+		'toast', c.reltoastrelid::bigint, 'last_column', c.relnatts, 'columns', columns,
 		'generated', (SELECT string_agg('"' || attname || '"', ', ' ORDER BY attnum) FROM pg_attribute
 			WHERE attrelid = relid AND attgenerated <> '' AND NOT attisdropped),
 		'generated_columns', kafka_relay_NAME.describe_generated(relid),
@@ -100,6 +133,7 @@ BEGIN
 				kafka_relay_NAME.propose_publishing(c.relowner, c.relnamespace)) END)))
 		|| CASE WHEN membership IS NULL AND c.relkind = 'r' AND c.relpersistence = 'p'
 			AND kafka_relay_NAME.publishes_inserts(relid) THEN jsonb '{"inserts_published": true}' ELSE '{}' END
+		|| jsonb_strip_nulls(jsonb_build_object('stamps', kafka_relay_NAME.stamp_table(relid, membership)))
 	FROM kafka_relay_NAME.read_class(relid) c JOIN pg_namespace n ON n.oid = c.relnamespace
 	LIMIT 1;
 END $$;
@@ -216,7 +250,8 @@ BEGIN
 		FOR item IN SELECT d || marks FROM kafka_relay_NAME.describe_for_stream(relid) d LOOP
 			IF siblings IS NOT NULL AND item ->> 'is' = 'table' THEN
 				item := item || jsonb_build_object('siblings', siblings,
-					'marks', ARRAY(SELECT jsonb_object_keys(marks || kafka_relay_NAME.date_description(item))));
+					'marks', ARRAY(SELECT jsonb_object_keys(marks || kafka_relay_NAME.date_description(item)))
+						|| text 'stamps');
 			END IF;
 			items := array_append(items, item);
 		END LOOP;

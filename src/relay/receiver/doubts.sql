@@ -81,24 +81,55 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_choose_doubt(jsonb, jsonb, boolean, boolean, boolean, boolean, boolean, boolean) IS
 'internal: the doubt that a description raises';
 
--- The same for a supplied table, whose doubt becomes a warning without a comparison.  So a new file counts as a rewrite
--- only if ALTER TABLE has reported it, and no TRUNCATE explains it.  That of an empty table doesn't count at all.
+-- Does the catalog prove that no ALTER TABLE has rewritten a value between two descriptions?  Such a rewrite creates
+-- another TOAST table, clears all "missing" values, and writes the catalog row of a column.  at_source/tables.sql
+-- explains the stamps.  A new column may have got values, and lost its "missing" value since.
+CREATE FUNCTION kafka.relay_keeps_values(earlier jsonb, received jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT (received -> 'last_column' = earlier -> 'last_column' AND NOT received ? 'repeatable' AND (
+		(received -> 'toast' = earlier -> 'toast' AND received -> 'toast' <> '0')
+		OR received #> '{stamps, columns}' = earlier #> '{stamps, columns}'
+		OR EXISTS (SELECT FROM jsonb_array_elements(earlier -> 'columns') c
+			WHERE c ? 'missing' AND received #> '{stamps, cleared}' @> (c -> 'number')))) IS TRUE
+$$;
+COMMENT ON FUNCTION kafka.relay_keeps_values(jsonb, jsonb) IS 'internal: whether a new file has the old values';
+
+-- Returns a description without its "missing" values, which VACUUM FULL clears.
+CREATE FUNCTION kafka.relay_forget_missing(description jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT description || jsonb_build_object('columns', ARRAY(
+		SELECT c - 'missing' FROM jsonb_array_elements(description -> 'columns') c))
+$$;
+COMMENT ON FUNCTION kafka.relay_forget_missing(jsonb) IS 'internal: a description as VACUUM FULL leaves it';
+
+-- Decides the doubt of a supplied table, which becomes a warning without a comparison.  So a new file counts as a
+-- rewrite only if the reporting transaction may have made it, and no TRUNCATE explains it.  Any other new file has the
+-- topics compared, unless the catalog rules out both new values and a TRUNCATE that the stream lacks.  The new file of
+-- an empty table doesn't count at all.
 CREATE FUNCTION kafka.relay_choose_supplied_doubt(known kafka.relay_table, received jsonb, is_late boolean,
 	is_new boolean, has_obstacle boolean, are_both_empty boolean,
 	OUT why text, OUT difference text, OUT kind kafka.relay_doubt_kind)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	earlier jsonb := known.description;
+	has_new_file boolean := received -> 'file' <> earlier -> 'file' AND (known.has_unseen_rows OR NOT known.is_empty);
+	has_all_truncates boolean := received #> '{stamps, publication}' = earlier #> '{stamps, publication}';
+	keeps_values boolean := has_new_file AND kafka.relay_keeps_values(earlier, received);
+	is_rewritten boolean := has_new_file AND NOT (keeps_values OR is_late OR earlier ? 'truncated'
+		OR received @> '{"stamps": {"old_file": true}}');
 BEGIN
-	IF known.is_empty AND NOT known.has_unseen_rows THEN
-		earlier := earlier - 'file';
-	END IF;
 	SELECT * INTO why, difference, kind
-	FROM kafka.relay_choose_doubt(CASE WHEN is_late OR earlier ? 'truncated' THEN earlier - 'file' ELSE earlier END,
-		received, is_late, is_new, known.filled, known.doubt IS NOT NULL, has_obstacle, are_both_empty);
-	IF why IS NULL AND received -> 'file' <> earlier -> 'file' AND NOT (is_late AND earlier ? 'truncated') THEN
+	FROM kafka.relay_choose_doubt(
+		kafka.relay_forget_missing(CASE WHEN is_rewritten THEN earlier ELSE earlier - 'file' END),
+		kafka.relay_forget_missing(received), is_late, is_new, known.filled, known.doubt IS NOT NULL, has_obstacle,
+		are_both_empty);
+	IF why IS NULL AND has_new_file AND (keeps_values AND has_all_truncates) IS NOT TRUE
+		AND NOT (is_late AND earlier ? 'truncated' AND NOT earlier ? 'stamps')
+	THEN
 		why := 'it has a new file at the source';
 		kind := 'new_file';
+		difference := CASE WHEN has_all_truncates AND received #> '{stamps, keys}' = earlier #> '{stamps, keys}'
+			THEN 'values' ELSE 'keys' END;
 	ELSIF kind = 'general' AND known.filled AND received -> 'membership' <> earlier -> 'membership' THEN
 		difference := 'changes';
 	END IF;

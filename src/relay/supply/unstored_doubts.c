@@ -113,7 +113,7 @@ settle_doubt(void *arg)
 	(void) tk_clear_doubt(doubt, NULL);
 	doubt->had_wrong_rows = tk_bool_at(known, 0, 1);
 	if (strcmp(doubt->kind, "new_file") == 0)
-		tk_request_silent_comparison(doubt->table.copy);
+		tk_request_silent_comparison(doubt->table.copy, doubt->difference == TK_COPY_VALUES);
 	else if (strcmp(doubt->kind, "refill") != 0)
 		warn_pipelines(doubt, is_empty && was_empty);
 	if (tk_bool_at(known, 0, 2))

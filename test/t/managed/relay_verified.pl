@@ -170,9 +170,8 @@ $source->reload;
 $_->{run}->finish or die $_->{errors} foreach $commit, $call;
 is(verification($relay, 'vy', 'mixed'), 'equal: 21 matching', '... and keeps its key');
 
-query($source, 'VACUUM FULL docs');
 damage('moving');
-query($source, 'VACUUM FULL moving');
+migrate_unreported($source, "ALTER TABLE $_ ALTER v TYPE int USING v + 0") foreach qw(docs moving);
 verify($relay, 'vy', 'parts');    # Its survey finds the new files.
 catch_up($relay);
 is(join('|', map { warning_kinds($relay, $_) } qw(docs moving)), '|skipped',
