@@ -83,10 +83,12 @@ COMMENT ON FUNCTION kafka.relay_choose_doubt(jsonb, jsonb, boolean, boolean, boo
 
 -- Does the catalog prove that no ALTER TABLE has rewritten a value between two descriptions?  Such a rewrite creates
 -- another TOAST table, clears all "missing" values, and writes the catalog row of a column.  at_source/tables.sql
--- explains the stamps.  A new column may have got values, and lost its "missing" value since.
+-- explains the stamps.  A new column without a "missing" value may have had one, or a default that was computed.
 CREATE FUNCTION kafka.relay_keeps_values(earlier jsonb, received jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT (received -> 'last_column' = earlier -> 'last_column' AND NOT received ? 'repeatable' AND (
+	SELECT (NOT received ? 'repeatable' AND (received ->> 'last_column')::integer = (
+		SELECT (earlier ->> 'last_column')::integer + count(*) FROM jsonb_array_elements(received -> 'columns') c
+		WHERE c -> 'number' > earlier -> 'last_column' AND c ? 'missing') AND (
 		(received -> 'toast' = earlier -> 'toast' AND received -> 'toast' <> '0')
 		OR received #> '{stamps, columns}' = earlier #> '{stamps, columns}'
 		OR EXISTS (SELECT FROM jsonb_array_elements(earlier -> 'columns') c

@@ -83,6 +83,9 @@ is(cost_of('VACUUM FULL log_2', 'ALTER TABLE log ADD note int'), 'read: log_2; w
 is(join(' ', map { scalar(() = consume("nf.public.$_")) } qw(plain plain_doc aged aged_doc aged_clustered log)),
 	'5 5 5 5 5 5', 'no row has come again');
 
+is(cost_of('TRUNCATE aged_doc; INSERT INTO aged_doc VALUES (1)', 'ALTER TABLE aged_doc ADD stars int DEFAULT 5'),
+	'read: ; warned: aged_doc column_added, aged_doc truncated',
+	'a new column with a default right after TRUNCATE gives only the warnings of these commands');
 is(cost_of('VACUUM FULL plain_doc', rewrite('plain_doc', 'v')), 'read: ; warned: plain_doc skipped',
 	'a reported rewrite right after VACUUM FULL has its warning');
 is(cost_of(\rewrite('plain', 'v'), 'VACUUM FULL plain', 'ALTER TABLE plain SET (fillfactor = 80)'),
