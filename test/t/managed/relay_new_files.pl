@@ -59,6 +59,13 @@ create_relay($relay, 'nf', $source, q(options => '{"store": false}'));
 create_pipeline($relay, 'nf', options => {include => 'public[.].*'});
 catch_up($relay);
 
+my $doubts = query($relay, 'SELECT sum(doubts) FROM kafka.relay_table');
+
+# The descriptions of version 1.6 lack these fields, and so have other digests than the updated source gives them.
+query($relay, q(UPDATE kafka.relay_table SET description = description - '{toast, stamps, digest}'::text[]));
+wait_until { !query($relay, q(SELECT count(*) FROM kafka.relay_table WHERE NOT description ? 'toast')) } 'descriptions';
+is(query($relay, 'SELECT sum(doubts) FROM kafka.relay_table'), $doubts, 'the first stamps of a table raise no doubt');
+
 is(cost_of('VACUUM FULL plain, plain_doc, aged, aged_doc, log_1'), $nothing, 'VACUUM FULL costs nothing');
 SKIP:
 {
