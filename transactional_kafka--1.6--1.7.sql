@@ -207,6 +207,37 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_step(regclass, jsonb, bigint) IS 'internal: the next step of a copy by ranges';
 
+CREATE OR REPLACE FUNCTION kafka.relay_choose_supplied_doubt(known kafka.relay_table, received jsonb, is_late boolean,
+	is_new boolean, has_obstacle boolean, are_both_empty boolean,
+	OUT why text, OUT difference text, OUT kind kafka.relay_doubt_kind)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	earlier jsonb := known.description;
+	has_new_file boolean := received -> 'file' <> earlier -> 'file' AND (known.has_unseen_rows OR NOT known.is_empty);
+	has_all_truncates boolean := received #> '{stamps, publication}' = earlier #> '{stamps, publication}';
+	keeps_values boolean := has_new_file AND kafka.relay_keeps_values(earlier, received);
+	is_rewritten boolean := has_new_file AND NOT (keeps_values OR is_late OR earlier ? 'truncated'
+		OR received @> '{"stamps": {"old_file": true}}');
+BEGIN
+	SELECT * INTO why, difference, kind
+	FROM kafka.relay_choose_doubt(
+		kafka.relay_forget_missing(CASE WHEN is_rewritten THEN earlier ELSE earlier - 'file' END),
+		kafka.relay_forget_missing(received), is_late, is_new, known.filled, known.doubt IS NOT NULL, has_obstacle,
+		are_both_empty);
+	IF why IS NULL AND has_new_file AND (keeps_values AND has_all_truncates) IS NOT TRUE
+		AND NOT (is_late AND earlier ? 'truncated' AND NOT earlier ? 'stamps')
+	THEN
+		why := 'it has a new file at the source';
+		kind := 'new_file';
+		difference := CASE WHEN has_all_truncates AND received #> '{stamps, keys}' = earlier #> '{stamps, keys}'
+			THEN 'values' ELSE 'keys' END;
+	ELSIF kind = 'general' AND known.filled AND received -> 'membership' <> earlier -> 'membership' THEN
+		difference := 'changes';
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_supplied_doubt(kafka.relay_table, jsonb, boolean, boolean, boolean, boolean) IS
+'internal: the doubt that a description raises for a supplied table';
+
 CREATE OR REPLACE FUNCTION kafka.relay_choose_supply(demand jsonb, plan jsonb, most_bytes bigint, OUT request jsonb, OUT keys text,
 	OUT state jsonb, OUT key smallint[], OUT refusal text, OUT hint text)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
@@ -503,6 +534,27 @@ BEGIN
 	RETURN true;
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_relation(jsonb, jsonb) IS 'internal: alters a copy by a Relation message';
+
+CREATE FUNCTION kafka.relay_forget_missing(description jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT description || jsonb_build_object('columns', ARRAY(
+		SELECT c - 'missing' FROM jsonb_array_elements(description -> 'columns') c))
+$$;
+COMMENT ON FUNCTION kafka.relay_forget_missing(jsonb) IS 'internal: a description as VACUUM FULL leaves it';
+REVOKE ALL ON FUNCTION kafka.relay_forget_missing(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_keeps_values(earlier jsonb, received jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT (NOT received ? 'repeatable' AND (received ->> 'last_column')::integer = (
+		SELECT (earlier ->> 'last_column')::integer + count(*) FROM jsonb_array_elements(received -> 'columns') c
+		WHERE c -> 'number' > earlier -> 'last_column' AND c ? 'missing') AND (
+		(received -> 'toast' = earlier -> 'toast' AND received -> 'toast' <> '0')
+		OR received #> '{stamps, columns}' = earlier #> '{stamps, columns}'
+		OR EXISTS (SELECT FROM jsonb_array_elements(earlier -> 'columns') c
+			WHERE c ? 'missing' AND received #> '{stamps, cleared}' @> (c -> 'number')))) IS TRUE
+$$;
+COMMENT ON FUNCTION kafka.relay_keeps_values(jsonb, jsonb) IS 'internal: whether a new file has the old values';
+REVOKE ALL ON FUNCTION kafka.relay_keeps_values(jsonb, jsonb) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_list_differences(p kafka.pipeline) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$

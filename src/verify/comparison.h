@@ -94,6 +94,7 @@ typedef struct TkComparison
 	int			ncolumns;
 	int			operations;		/* TK_OP_* bits that are sent */
 	List	   *masked_key;		/* names of the key's columns that have masks, in UTF-8 */
+	List	   *chosen_leaves;	/* a set: only these are read, so no key counts as stale; NIL: all are read */
 	uint64		signature;		/* hash of topic, key shapes, tags and columns; equal in all rounds */
 	uint64	   *key_shapes;		/* a sorted set, because each partition may have its own primary key */
 	int			nshapes;

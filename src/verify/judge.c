@@ -414,6 +414,8 @@ judge_key(Judging *judging)
 
 	end_partition(c, key);
 	check_for_sharing(c, key);
+	if (row == NULL && c->chosen_leaves != NIL)
+		return;
 	record = row == NULL ? find_stale_form(key) :
 		key->newest.is_set && key->newest.item->kind != TK_ITEM_DELETE ? key->newest.item : NULL;
 	if (row == NULL && record != NULL && key->is_renewed && key->newest.item->kind == TK_ITEM_RECORD)

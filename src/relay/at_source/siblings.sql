@@ -48,6 +48,7 @@ BEGIN
 		SELECT t,
 			jsonb_build_object('oid', t::bigint, 'schema', n.nspname, 'name', c.relname, 'file', c.relfilenode::bigint,
 				'parents', f.parents, 'bound', pg_get_expr(c.relpartbound, 0), 'membership', p.membership::bigint,
+				'toast', c.reltoastrelid::bigint, 'stamps', kafka_relay_NAME.stamp_table(t, p.membership),
 				'partitions', CASE c.relkind WHEN 'p' THEN kafka_relay_NAME.list_partitions(t) END,
 				'spare_index', CASE WHEN p.is_whole IS NOT TRUE AND c.relhasindex
 					THEN kafka_relay_NAME.find_spare_index(t) END),

@@ -167,13 +167,12 @@ tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid)
 }
 
 bool
-tk_awaits_keyed_rows(Oid relid)
+tk_awaits_first_rows(Oid relid)
 {
 	const TkRow *copy = find_copy(relid);
 
 	return copy != NULL && !is_supplied(copy) && !DatumGetBool(tk_get_value(copy, "filled")) &&
-		!tk_is_null(copy, "doubt") && tk_is_null(copy, "obstacle") &&
-		(!tk_is_null(copy, "primary_key") || !tk_is_null(copy, "identity_index"));
+		!tk_is_null(copy, "doubt") && tk_is_null(copy, "obstacle");
 }
 
 TransactionId

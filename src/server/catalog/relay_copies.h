@@ -64,8 +64,8 @@ extern bool tk_has_fetched_ranges(Oid relid);
  */
 extern bool tk_must_snapshot_await_relay(int32 pipeline_id, Oid relid);
 
-/* Is the table a stored copy with a key, which the relay has yet to fill? */
-extern bool tk_awaits_keyed_rows(Oid relid);
+/* Is the table a stored copy that the relay has yet to fill? */
+extern bool tk_awaits_first_rows(Oid relid);
 
 /* Returns a transaction that has committed after the quiet writes of all settled doubts.  Invalid: no stored copy. */
 extern TransactionId tk_find_copy_writer(Oid relid);

@@ -157,11 +157,10 @@ tk_is_unfinished(const TkDefinition *d, Oid relid)
 	return state != TK_SNAPSHOT_NONE && state != TK_SNAPSHOT_DONE;
 }
 
-/* Without a key, a snapshot can't tell which of its rows the stream has sent (decode/sent_events.c). */
 bool
 tk_awaits_older_events(const TkDefinition *d, Oid relid)
 {
-	return tk_awaits_keyed_rows(relid) && tk_without_outboxes(d, list_make1_oid(relid)) == NIL;
+	return tk_awaits_first_rows(relid) && tk_without_outboxes(d, list_make1_oid(relid)) == NIL;
 }
 
 List *

@@ -229,6 +229,19 @@ lock_out_writers(Oid relid, int *attempts)
 	return true;
 }
 
+/*
+ * Asks for the snapshot of an outbox whose writers can't be locked out.  The request has no bounds, but the worker
+ * finds it in the WAL, and remembers the events that it sends from then on (decode/announced.c).
+ */
+static void
+announce_outbox(const TkDefinition *d, Oid relid)
+{
+	TkSnapshotEvent event = {.kind = TK_ON_JOIN_LOCKED,.repetition = TK_REPEAT_WRITERS,.bounds.last_row = TK_ALL_ROWS};
+
+	if (tk_without_outboxes(d, list_make1_oid(relid)) == NIL)
+		tk_request_locked(d, relid, &event);
+}
+
 /* A table may have left again meanwhile. */
 void
 tk_join_unlocked_tables(void)
@@ -248,9 +261,14 @@ tk_join_unlocked_tables(void)
 		TkSnapshotEvent event;
 		Relation	rel;
 
-		if (d == NULL || tk_publishes_late() || !has_joined(d, table->relid) ||
-			!lock_out_writers(table->relid, &attempts) || (rel = try_table_open(table->relid, NoLock)) == NULL)
+		if (d == NULL || !has_joined(d, table->relid))
 			continue;
+		if (tk_publishes_late() || !lock_out_writers(table->relid, &attempts) ||
+			(rel = try_table_open(table->relid, NoLock)) == NULL)
+		{
+			announce_outbox(d, table->relid);
+			continue;
+		}
 		find_bounds(d, rel, !table->had_written, &event);
 		table_close(rel, NoLock);
 		tk_request_locked(d, table->relid, &event);
