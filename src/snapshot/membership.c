@@ -4,8 +4,10 @@
  */
 #include "postgres.h"
 
+#include "catalog/partition.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
+#include "utils/lsyscache.h"
 
 #include "protocol/pipeline.h"
 #include "server/catalog/snapshot_request.h"
@@ -79,6 +81,19 @@ typedef struct Changes
 	List	   *returned;		/* they were away: somebody may have changed them meanwhile */
 } Changes;
 
+/*
+ * Is the table between the two transactions of DETACH PARTITION CONCURRENTLY, and is to get no new snapshot because of
+ * the option resend_history?  Then its snapshot stays DONE, so that the second transaction finds it so.
+ */
+static bool
+is_spared_while_detaching(Oid relid)
+{
+	return !tk_pipeline->options->resend_history &&
+		get_rel_relispartition(llast_oid(lcons_oid(relid, get_partition_ancestors(relid)))) &&
+		tk_load_snapshot(tk_pipeline->definition, relid)->state == TK_SNAPSHOT_DONE &&
+		tk_owes_no_rows(tk_pipeline->definition, relid);
+}
+
 static Changes
 find_changes(void)
 {
@@ -99,6 +114,8 @@ find_changes(void)
 	}
 	leaves = tk_published_leaves(d);
 	changes.gone = tk_oids_not_in_set(old, leaves);
+	changes.gone = tk_oids_not_in_set(changes.gone,
+									  tk_make_oid_set(tk_filter_oids(changes.gone, is_spared_while_detaching)));
 	changes.joined = tk_oids_not_in_set(leaves, tk_make_oid_set(old));
 	changes.returned = tk_oids_in_set(changes.returned, leaves);
 	return changes;
@@ -130,7 +147,14 @@ follow_changes(const Changes *changes, const TkSurvey *first, const TkSurvey *la
 			tk_request_noticed(d, relid, TK_REPEAT_WRITERS);
 	}
 	foreach(lc, changes->returned)
-		tk_request_noticed(d, lfirst_oid(lc), TK_REPEAT_AWAY);
+	{
+		Oid			relid = lfirst_oid(lc);
+
+		if (is_spared_while_detaching(relid))
+			(void) tk_end_snapshot(d, tk_load_snapshot(d, relid), TK_ON_BORN, tk_published_by(d, relid));
+		else
+			tk_request_noticed(d, relid, TK_REPEAT_AWAY);
+	}
 }
 
 bool

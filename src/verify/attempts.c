@@ -130,6 +130,12 @@ tk_may_attempt_resend(void)
 	return resends;
 }
 
+TkSparing
+tk_get_attempt_sparing(void)
+{
+	return attempt.sparing;
+}
+
 void
 tk_finish_attempt(const TkComparison *c, const char *reason)
 {
@@ -153,7 +159,11 @@ tk_finish_attempt(const TkComparison *c, const char *reason)
 	else if (keys[TK_FOUND_UNSETTLED] > 0)
 		end_attempt(failures, find_retry_time(failures), reason);
 	else
+	{
+		if (attempt.sparing != TK_SPARE_NONE)
+			attempt.signature = attempt.signature_of_options;
 		end_attempt(0, DT_NOEND, reason);
+	}
 }
 
 void

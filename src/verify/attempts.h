@@ -19,6 +19,9 @@ extern void tk_check_attempt(void);
 /* May the attempt send all rows without comparing them?  Only an attempt's first call can say yes.  Needs no SPI. */
 extern bool tk_may_attempt_resend(void);
 
+/* Returns which rows the attempt leaves out.  Needs no SPI. */
+extern TkSparing tk_get_attempt_sparing(void);
+
 /* Ends an attempt that has a result, after its warnings were settled.  reason: as in kafka.verifications. */
 extern void tk_finish_attempt(const TkComparison *c, const char *reason);
 

@@ -8,6 +8,10 @@
  *
  * Each warning stores the signature of the plan that was last tried for it (attempts.c).  A warning with no signature
  * or another one is due at once.
+ *
+ * With "resend_history": false the warning of a migration may outlast its repair (spared_rows.c).  It then stores a
+ * signature of only the options, and is in no plan until these change.  Otherwise any later DDL, such as each new
+ * partition, would have the table read again.
  */
 #include "postgres.h"
 
@@ -29,6 +33,9 @@
 /* After these kinds nearly all records differ from their rows. */
 #define KINDS_OF_ALL_ROWS (KIND(REWRITTEN) | KIND(COLUMN_ADDED) | KIND(RENAMED) | KIND(FIELD_MOVED))
 
+/* The option resend_history limits the repairs after these kinds. */
+#define KINDS_OF_MIGRATIONS (KIND(COLUMN_ADDED) | KIND(REWRITTEN) | KIND(LABEL_RENAMED))
+
 /* What the plan depends on */
 typedef struct Facts
 {
@@ -39,6 +46,8 @@ typedef struct Facts
 	uint64		all_kinds;		/* of all the table's warnings, also dismissed ones */
 	uint64		kinds;			/* of the warnings that the plan covers */
 	uint64		new_kinds;		/* of those covered warnings that no attempt has tried yet */
+	uint64		unlimited_kinds;	/* of those covered warnings to which resend_history doesn't apply */
+	int64		signature_of_options;
 	int64		catalog_version;
 	bool		is_detaching;
 } Facts;
@@ -93,6 +102,24 @@ get_kind(const TkRow *row)
 	return TK_WARNING_BIT(tk_find_warning_kind(tk_get_text(row, "kind")));
 }
 
+/* Does the option resend_history limit the repair after this warning?  For "skipped" see TK_ONLY_REWRITTEN. */
+static bool
+is_limited(const Facts *facts, const TkRow *row)
+{
+	uint64		kind = get_kind(row);
+
+	if (tk_options_of(facts->d)->resend_history)
+		return false;
+	return (kind & KINDS_OF_MIGRATIONS) != 0 ||
+		(kind == KIND(SKIPPED) && !OidIsValid(DatumGetObjectId(tk_get_value(row, "member"))));
+}
+
+static bool
+was_tried_with(const TkRow *row, int64 signature)
+{
+	return !tk_is_null(row, "tried_with") && DatumGetInt64(tk_get_value(row, "tried_with")) == signature;
+}
+
 /* Returns the warnings to act on.  A repair reaches only the present topic, so stale keys of another are skipped. */
 static List *
 choose_warnings(Facts *facts, Oid relid)
@@ -112,6 +139,10 @@ choose_warnings(Facts *facts, Oid relid)
 
 		if ((kind & wanted) == 0 || ((kind & tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE)) != 0 &&
 									 strcmp(tk_get_text(lfirst(lc), "topic"), facts->topic) != 0))
+			continue;
+		if (!is_limited(facts, lfirst(lc)))
+			facts->unlimited_kinds |= kind;
+		else if (was_tried_with(lfirst(lc), facts->signature_of_options))
 			continue;
 		facts->kinds |= kind;
 		facts->new_kinds |= tk_is_null(lfirst(lc), "tried_with") ? kind : 0;
@@ -181,6 +212,15 @@ find_ban_on_deletes(const Facts *facts)
 	return NULL;
 }
 
+/* Rows are spared only if no other warning would have caused a repair by itself. */
+static TkSparing
+choose_sparing(const TkRepairPlan *plan, const Facts *facts)
+{
+	if (!plan->compares || (facts->unlimited_kinds & ~(plan->deletes ? 0 : TK_WARNINGS_OF_KEYS_ONLY)) != 0)
+		return TK_SPARE_NONE;
+	return (facts->kinds & KIND(SKIPPED)) != 0 ? TK_SPARE_IF_SAME_KEYS : TK_SPARE_ALL;
+}
+
 static void
 decide_actions(TkRepairPlan *plan, const Facts *facts)
 {
@@ -192,12 +232,13 @@ decide_actions(TkRepairPlan *plan, const Facts *facts)
 		plan->deletes = plan->limit == NULL;
 	}
 	plan->compares = plan->deletes || (facts->kinds & ~TK_WARNINGS_OF_KEYS_ONLY) != 0;
+	plan->sparing = choose_sparing(plan, facts);
 
 	/*
-	 * Only a comparison finds stale keys, what an interrupted attempt has left, and rows that still can't be
-	 * sent.
+	 * Only a comparison finds stale keys, the keys that the topic has, what an interrupted attempt has left, and
+	 * rows that still can't be sent.
 	 */
-	plan->resends = !plan->deletes && (facts->new_kinds & KINDS_OF_ALL_ROWS) != 0 &&
+	plan->resends = !plan->deletes && plan->sparing == TK_SPARE_NONE && (facts->new_kinds & KINDS_OF_ALL_ROWS) != 0 &&
 		(facts->kinds & KIND(ROWS_MISSING)) == 0;
 }
 
@@ -207,14 +248,21 @@ add_bytes(uint64 signature, const void *bytes, Size len)
 	return hash_bytes_extended((const unsigned char *) bytes, (int) len, signature);
 }
 
-static int64
-make_signature(const TkRepairPlan *plan, const Facts *facts)
+static uint64
+add_options(uint64 signature, const Facts *facts)
 {
-	uint64		signature = add_bytes(plan->deletes, &facts->catalog_version, sizeof(int64));
-
 	signature = add_bytes(signature, facts->d->raw_options, VARSIZE(facts->d->raw_options));
 	if (facts->entry != NULL)
 		signature = add_bytes(signature, facts->entry->options, VARSIZE(facts->entry->options));
+	return signature;
+}
+
+static int64
+make_signature(const TkRepairPlan *plan, const Facts *facts)
+{
+	uint64		actions = 2 * (uint64) plan->sparing + plan->deletes;
+	uint64		signature = add_options(add_bytes(actions, &facts->catalog_version, sizeof(int64)), facts);
+
 	if (plan->limit != NULL)
 		signature = add_bytes(signature, plan->limit, strlen(plan->limit));
 	return (int64) signature;
@@ -229,7 +277,7 @@ decide_time(TkRepairPlan *plan)
 	{
 		const TkRow *row = (const TkRow *) lfirst(lc);
 
-		if (tk_is_null(row, "tried_with") || DatumGetInt64(tk_get_value(row, "tried_with")) != plan->signature)
+		if (!was_tried_with(row, plan->signature))
 		{
 			plan->due_at = DT_NOBEGIN;
 			continue;
@@ -250,6 +298,7 @@ make_plan(const TkDefinition *d, Oid relid)
 		return plan;
 	facts.entry = tk_load_table_entry(facts.d, relid);
 	facts.topic = tk_topic_of_table(facts.d, relid, facts.entry);
+	plan.signature_of_options = facts.signature_of_options = (int64) add_options(0, &facts);
 	plan.warnings = choose_warnings(&facts, relid);
 	if (plan.warnings == NIL)
 		return plan;

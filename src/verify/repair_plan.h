@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "server/catalog/catalog.h"
+#include "verify/comparison.h"
 
 typedef struct TkRepairPlan
 {
@@ -17,10 +18,12 @@ typedef struct TkRepairPlan
 	bool		is_silent;		/* the plan has only relid, and is for silent.c */
 	bool		deletes;
 	bool		resends;		/* the repair may send all rows instead of comparing them */
+	TkSparing	sparing;
 	const char *limit;			/* why it does less than the warnings ask for (static); or NULL */
 
-	/* A hash of "deletes", "limit", the table's catalog rows, its options and those of the pipeline */
+	/* A hash of "deletes", "sparing", "limit", the table's catalog rows, its options and those of the pipeline */
 	int64		signature;
+	int64		signature_of_options;	/* a hash of only these options */
 
 	int			failures;		/* failed attempts with this signature */
 	TimestampTz due_at;			/* DT_NOEND: no further attempt is planned */

@@ -55,6 +55,7 @@
 #include "verify/edited.h"
 #include "verify/judge.h"
 #include "verify/rounds.h"
+#include "verify/spared_rows.h"
 #include "verify/supplied_leaves.h"
 #include "verify/table.h"
 #include "verify/topic.h"
@@ -140,6 +141,7 @@ make_round(TkComparison *c)
 		return;
 	tk_enter_phase(TK_PHASE_COMPARING);
 	tk_judge_keys(c);
+	tk_check_spared_keys(c);
 }
 
 void

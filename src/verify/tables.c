@@ -202,6 +202,8 @@ verify_table(const TkVerifyRequest *request, Oid relid)
 {
 	TkComparison initial = {.request = request,.relid = relid};
 
+	if (request->automatic && request->repair)
+		initial.sparing = tk_get_attempt_sparing();
 	for (int beginning = 1;; beginning++)
 	{
 		TkComparison c = initial;

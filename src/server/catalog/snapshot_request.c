@@ -68,7 +68,10 @@ tk_request_noticed(const TkDefinition *d, Oid relid, TkRepetition repetition)
 							   snapshot->state == TK_SNAPSHOT_DONE ? publishers.published : publishers.sent))
 			return;
 	}
-	tk_request_joined(d, relid, repetition);
+	if (tk_is_spared_after_detach(d, tk_load_snapshot(d, relid)))
+		(void) tk_end_snapshot(d, tk_load_snapshot(d, relid), TK_ON_BORN, tk_published_by(d, relid));
+	else
+		tk_request_joined(d, relid, repetition);
 }
 
 void
@@ -155,6 +158,30 @@ tk_is_unfinished(const TkDefinition *d, Oid relid)
 			return true;
 	}
 	return state != TK_SNAPSHOT_NONE && state != TK_SNAPSHOT_DONE;
+}
+
+bool
+tk_owes_no_rows(const TkDefinition *d, Oid relid)
+{
+	List	   *requests = find_requests(d, relid);
+	const TkSnapshot *snapshot = tk_load_snapshot(d, relid);
+	ListCell   *lc;
+
+	foreach(lc, requests)
+	{
+		if (tk_is_null(lfirst(lc), "last_row") || DatumGetInt64(tk_get_value(lfirst(lc), "last_row")) != 0)
+			return false;
+	}
+	if (snapshot->state == TK_SNAPSHOT_NONE)
+		return requests != NIL;
+	return snapshot->state == TK_SNAPSHOT_DONE || snapshot->bounds.last_row == 0;
+}
+
+bool
+tk_is_spared_after_detach(const TkDefinition *d, const TkSnapshot *snapshot)
+{
+	return d->publication != NULL && snapshot->state == TK_SNAPSHOT_DONE && !tk_options_of(d)->resend_history &&
+		tk_has_lost_ancestor((Datum) snapshot->bounds.publishers, tk_published_by(d, snapshot->table));
 }
 
 bool

@@ -54,6 +54,15 @@ extern bool tk_has_own_request(const TkDefinition *d, Oid relid, TkRepetition re
 /* Is the table's snapshot under way, or asked for? */
 extern bool tk_is_unfinished(const TkDefinition *d, Oid relid);
 
+/* Is the table's snapshot over, or has the table joined empty?  False if the pipeline knows nothing of the table. */
+extern bool tk_owes_no_rows(const TkDefinition *d, Oid relid);
+
+/*
+ * Was the table detached after its snapshot, and gets no new one because the option resend_history is false?  For a
+ * user's publication that goes on sending the table.
+ */
+extern bool tk_is_spared_after_detach(const TkDefinition *d, const TkSnapshot *snapshot);
+
 /*
  * Is the table an outbox whose stored copy the relay has yet to fill?  Then the outbox needs a snapshot even while its
  * copy is empty.  That snapshot waits for the fill, so that the stream remembers the events that it sends meanwhile.

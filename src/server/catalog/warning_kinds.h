@@ -85,6 +85,12 @@ typedef enum TkWarningKind
 #define TK_WARNINGS_OF_REPLACED_VALUES \
 	(TK_WARNING_BIT(TK_WARNING_INVALID_BYTES) | TK_WARNING_BIT(TK_WARNING_VALUE_NULLED))
 
+/*
+ * The "members" of a warning "skipped" whose only cause is a rewrite at a relay's source.  Other causes have the table
+ * as their member, so neither row replaces the other.
+ */
+#define TK_ONLY_REWRITTEN list_make1_oid(InvalidOid)
+
 typedef struct TkWarning
 {
 	TkWarningKind kind;

@@ -115,6 +115,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"snapshot", OPTION_WORD, PIPELINE(snapshot), false, {{"initial", true}, {"none", false}}},
 	{"snapshot_metadata", OPTION_BOOL, PIPELINE(snapshot_metadata), false},
 	{"resync_after_rewrite", OPTION_BOOL, PIPELINE(resync_after_rewrite), false},
+	{"resend_history", OPTION_BOOL, PIPELINE(resend_history), true},
 	{"resend_shared_keys", OPTION_BOOL, PIPELINE(resend_shared_keys), true},
 	{"auto_repair", OPTION_WORD, PIPELINE(auto_repair), TK_AUTO_REPAIR_OFF,
 	{{"off", TK_AUTO_REPAIR_OFF}, {"rows", TK_AUTO_REPAIR_ROWS}, {"all", TK_AUTO_REPAIR_ALL}}},

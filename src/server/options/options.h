@@ -124,6 +124,7 @@ typedef struct TkPipelineOptions
 	bool		snapshot_metadata;	/* a record tells of each snapshot's end */
 	int			watermark_interval; /* ms; 0: no watermarks */
 	bool		resync_after_rewrite;	/* … and again when ALTER TABLE has rewritten their table */
+	bool		resend_history; /* a migration may send rows whose keys the topic lacks */
 	bool		resend_shared_keys; /* after a delete, another row with the same key that isn't unique is sent */
 	bool		skip_unchanged; /* an UPDATE that changes no sent column has no record */
 	TkAutoRepair auto_repair;

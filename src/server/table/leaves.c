@@ -414,6 +414,15 @@ count_publishers(Datum publishers)
 	return ArrayGetNItems(ARR_NDIM(array), ARR_DIMS(array));
 }
 
+/* add_publishers() goes from the table upwards, so the ids of a lost ancestor are the last ones. */
+bool
+tk_has_lost_ancestor(Datum before, Datum after)
+{
+	return DatumGetPointer(before) != NULL && count_publishers(after) < count_publishers(before) &&
+		memcmp(ARR_DATA_PTR(DatumGetArrayTypeP(before)), ARR_DATA_PTR(DatumGetArrayTypeP(after)),
+			   count_publishers(after) * sizeof(TransactionId)) == 0;
+}
+
 /* Returns the ids, and their number up to where the last one begins to repeat. */
 static int
 count_without_repeats(Datum publishers, const TransactionId **xids)

@@ -65,6 +65,9 @@ extern bool tk_same_publishers(Datum a, Datum b);
 /* The same for two of "sent", of which one may be from a time in which updates and deletes were withheld */
 extern bool tk_same_but_withheld(const TkDefinition *definition, Datum a, Datum b);
 
+/* Takes two of "published".  Has the table lost an ancestor in between, while all else has stayed as it was? */
+extern bool tk_has_lost_ancestor(Datum before, Datum after);
+
 /* Is the current transaction among them? */
 extern bool tk_is_own_publisher(Datum publishers);
 

@@ -231,6 +231,12 @@ deletes_no_keys(const OptionUse *use)
 }
 
 static bool
+resends_nothing(const OptionUse *use)
+{
+	return use->options->auto_repair == TK_AUTO_REPAIR_OFF && !use->options->snapshot;
+}
+
+static bool
 has_no_children(const OptionUse *use)
 {
 	return list_length(tk_tables_below(list_make1_oid(use->table->relid))) == 1 &&
@@ -408,6 +414,7 @@ static const IdleRule pipeline_rules[] = {
 	{"toast", NO_UPDATES},
 	{"resend_shared_keys", NO_OLD_ROWS},
 	{"resync_after_rewrite", ONLY_OUTBOXES},
+	{"resend_history", NO_EFFECT("auto_repair is off and snapshot is none"),.applies = resends_nothing},
 	{"oversize", NO_EFFECT("the option undeliverable is set"),.applies = has_undeliverable},
 	{"cut_large_values", ONLY_OUTBOXES},
 	{"envelope", ONLY_OUTBOXES},

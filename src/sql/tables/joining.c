@@ -211,7 +211,7 @@ has_joined(const TkDefinition *d, Oid relid)
 	if (tk_is_own_publisher(publishers.published))
 		return true;
 	snapshot = tk_load_snapshot(d, relid);
-	return snapshot->state == TK_SNAPSHOT_DONE &&
+	return snapshot->state == TK_SNAPSHOT_DONE && !tk_is_spared_after_detach(d, snapshot) &&
 		!tk_same_publishers((Datum) snapshot->bounds.publishers, publishers.published);
 }
 

@@ -15,6 +15,7 @@
 #include "miscadmin.h"
 #include "utils/lsyscache.h"
 
+#include "server/catalog/journal.h"
 #include "server/catalog/members.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warnings.h"
@@ -240,13 +241,34 @@ join_now(const TkDefinition *d, Oid relid, TkRepetition repetition)
 	(void) tk_change_snapshot(d, snapshot, &event);
 }
 
+bool
+tk_spares_detached(const TkDefinition *d, Oid relid)
+{
+	const ListCell *lc;
+
+	if (!wants_snapshots(d) || tk_options_of(d)->resend_history || get_rel_relispartition(relid))
+		return false;
+	foreach(lc, tk_list_notes(TK_NOTE_MOVED))
+	{
+		const TkNote *move = (const TkNote *) lfirst(lc);
+
+		if (move->relid == relid && get_rel_relkind(move->other) == RELKIND_PARTITIONED_TABLE)
+			return true;
+	}
+	return false;
+}
+
 void
 tk_copy_joined(const TkDefinition *d, Oid relid)
 {
+	List	   *leaves = wants_snapshots(d) ? tk_sent_leaves_of(d, relid) : NIL;
+	List	   *spared = tk_spares_detached(d, relid) ? tk_filter_tables(d, leaves, tk_owes_no_rows) : NIL;
 	ListCell   *lc;
 
 	tk_forget_copy(d, relid);
-	foreach(lc, wants_snapshots(d) ? tk_sent_leaves_of(d, relid) : NIL)
+	foreach(lc, spared)
+		(void) tk_end_snapshot(d, tk_load_snapshot(d, lfirst_oid(lc)), TK_ON_BORN, tk_published_by(d, lfirst_oid(lc)));
+	foreach(lc, tk_oids_not_in_set(leaves, tk_make_oid_set(spared)))
 		join_now(d, lfirst_oid(lc), TK_REPEAT_NONE);
 }
 

@@ -31,7 +31,13 @@ extern void tk_forget_copy(const TkDefinition *d, Oid relid);
 /* The same in an event trigger, which doesn't lock the pipeline */
 extern void tk_forget_copy_later(const TkDefinition *d, Oid relid);
 
-/* Asks for the copy of a table that joins the pipeline now.  The caller has locked the table against writers. */
+/* Has the current command detached this partition, and is the option resend_history false? */
+extern bool tk_spares_detached(const TkDefinition *d, Oid relid);
+
+/*
+ * Asks for the copy of a table that joins the pipeline now.  The caller has locked the table against writers.  After
+ * tk_spares_detached() only the leaves with an unfinished snapshot are copied.
+ */
 extern void tk_copy_joined(const TkDefinition *d, Oid relid);
 
 /* The same in an event trigger, which doesn't lock the pipeline: for a table that was published just now, or was away */

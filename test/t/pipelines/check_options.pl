@@ -98,6 +98,7 @@ add_cases('no updates and deletes', '{plain}', $inserts, undef,
 	resend_shared_keys => 'false', deletes => '"drop"', tombstones => 'false', set_replica_identity => 'true');
 add_cases('outboxes', '{outbox}', $outbox, undef,
 	resync_after_rewrite => 'true', envelope => '"plain"', default_key => '"primary_key"');
+add_cases('auto_repair is off', '{plain}', '"snapshot": "none"', undef, resend_history => 'false');
 add_cases('create_topics', '{plain}', '"create_topics": false', undef,
 	topic_partitions => 2, topic_replication_factor => 1, topic_config => '{"retention.ms": "1000"}');
 push @cases,

@@ -1,0 +1,32 @@
+-- rewrites.sql
+--	  Notes that a copy is in doubt only because its table was rewritten.  ../rewrites.c reads the note.
+
+-- Returns the field "rewrite" for a table's new description, or {}.  why: the doubt that this description has raised.
+-- "known" is the copy's row from before.  The note holds only for one count of doubts, so any other doubt voids it.
+CREATE FUNCTION kafka.relay_note_rewrite(known kafka.relay_table, received jsonb, is_late boolean, why text)
+RETURNS jsonb LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	earlier jsonb := CASE WHEN known.doubt IS NULL THEN '{"columns": []}'
+		WHEN known.description #> '{rewrite, doubts}' = to_jsonb(known.doubts) THEN known.description -> 'rewrite' END;
+	altered jsonb;
+BEGIN
+	IF earlier IS NULL THEN
+		RETURN '{}';
+	ELSIF why IS DISTINCT FROM 'the source has rewritten it' THEN
+		RETURN CASE WHEN known.doubt IS NULL THEN '{}' ELSE jsonb_build_object('rewrite', earlier) END;
+	END IF;
+
+	-- If the command has neither altered nor added a column, the new file has another cause, which is unknown.
+	IF received ? 'altered_columns' AND NOT is_late THEN
+		altered := to_jsonb(ARRAY(SELECT n FROM jsonb_array_elements(received -> 'altered_columns') n
+			WHERE n <= known.description -> 'last_column'));
+		altered := CASE WHEN altered <> '[]' OR received -> 'last_column' > known.description -> 'last_column'
+			THEN altered END;
+	END IF;
+	RETURN (
+		SELECT jsonb_build_object('rewrite', jsonb_strip_nulls(jsonb_build_object('doubts', t.doubts, 'why', t.doubt,
+			'columns', earlier -> 'columns' || altered)))
+		FROM kafka.relay_table t WHERE t."table" = known."table");
+END $$;
+COMMENT ON FUNCTION kafka.relay_note_rewrite(kafka.relay_table, jsonb, boolean, text) IS
+'internal: the note that a rewrite is the only cause of a doubt';

@@ -1,0 +1,66 @@
+/*
+ * spared_rows.c
+ *	  The rows that an automatic repair doesn't send, because the option resend_history is false.
+ *
+ *	ALTER TABLE orders ADD COLUMN urgent boolean DEFAULT false;		-- only the orders in the topic are sent again
+ *
+ * repair_plan.c decides whether a repair spares rows.  judge.c then counts each row whose key has no record, and passes
+ * it on to no further round.  A key whose last record is a delete or has a placeholder is in the topic, so its row is
+ * sent.
+ */
+#include "postgres.h"
+
+#include "protocol/pipeline.h"
+#include "server/catalog/warnings.h"
+#include "verify/spared_rows.h"
+
+#define KIND(name) TK_WARNING_BIT(TK_WARNING_##name)
+
+/*
+ * A stale key may be the old key of a spared row, and must not be deleted unless that row is sent.  So the warning
+ * becomes an ordinary "skipped", which changes the plan and ends this attempt.  That is committed before any key is
+ * deleted, because after an interruption no stale key would be left to show that the keys have changed.
+ */
+void
+tk_check_spared_keys(TkComparison *c)
+{
+	ListCell   *lc;
+
+	if (c->sparing != TK_SPARE_IF_SAME_KEYS || c->spared == 0 || c->found.keys[TK_FOUND_STALE] == 0)
+		return;
+	foreach(lc, tk_list_warnings(tk_pipeline->definition, "table", c->relid, KIND(SKIPPED)))
+		(void) tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("member", ObjectIdGetDatum(c->relid))));
+	c->outdated = true;
+}
+
+/* A spared row counts as missing, and so raises an alert, only if the topic was meant to have it. */
+int64
+tk_count_found(const TkComparison *c, TkFinding finding)
+{
+	TkFinding	of_spared = c->lost_records || !tk_pipeline->options->snapshot ? TK_FOUND_EXPIRED : TK_FOUND_MISSING;
+
+	return c->found.keys[finding] + (finding == of_spared ? c->spared : 0);
+}
+
+/*
+ * Consumers may still have a row whose record has expired.  A new column leaves the values that they have right, but a
+ * rewrite or a renamed label doesn't.  And a rewrite may have let a spared row pass the table's filter.
+ */
+uint64
+tk_kinds_despite_spared(const TkComparison *c)
+{
+	if (c->spared == 0)
+		return PG_UINT64_MAX;
+	if (c->lost_records)
+		return KIND(COLUMN_ADDED);
+	return KIND(COLUMN_ADDED) | KIND(LABEL_RENAMED) | (c->is_filtered ? 0 : KIND(REWRITTEN) | KIND(SKIPPED));
+}
+
+const char *
+tk_explain_spared(const TkComparison *c)
+{
+	if (c->spared == 0)
+		return NULL;
+	return psprintf(INT64_FORMAT " rows were not sent, because the topic lacks their keys and the option "
+					"resend_history is false", c->spared);
+}

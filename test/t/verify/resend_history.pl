@@ -1,0 +1,135 @@
+# "resend_history": false with large tables, TOASTed values, and the ways to detach a partition.
+# managed/relayed_history.pl has the migrations.
+use strict;
+use warnings;
+
+use AutoRepair qw(warnings_become);
+use Barrier qw(settle);
+use KafkaRequest ();
+use Session ();
+use Test::More;
+use TransactionalKafka;
+use Verify qw(plant verification);
+
+my $node = new_node('main', "client_min_messages = error\n");
+create_server($node);
+query($node, <<'SQL');
+CREATE TABLE large (id int PRIMARY KEY, filler text) WITH (fillfactor = 10);
+INSERT INTO large SELECT generate_series(1, 1100), repeat('x', 900);
+CREATE TABLE toasted (id int PRIMARY KEY, n int, body text);
+ALTER TABLE toasted ALTER body SET STORAGE EXTERNAL;
+INSERT INTO toasted SELECT generate_series(1, 5), 0, repeat('x', 5000);
+CREATE TABLE planted (id int PRIMARY KEY);
+INSERT INTO planted VALUES (1), (2);
+SQL
+
+sub await_result
+{
+	my ($table) = @_;
+
+	wait_until { verification($node, 'spared', $table) } "the repair of $table";
+	return verification($node, 'spared', $table);
+}
+
+create_pipeline($node, 'spared', tables => [qw(large toasted planted)],
+	options => { auto_repair => 'rows', resend_history => \0, topic_partitions => 1 });
+KafkaRequest::empty_partition(broker(), "spared.public.$_") == 0 or die "$_ keeps records" foreach qw(large toasted);
+query($node, 'UPDATE large SET id = id WHERE id <= 2; UPDATE toasted SET n = 1 WHERE id = 1');
+plant('spared.public.planted', { key => '{"id":1}' });
+settle($node, 'spared');
+query($node, "ALTER TABLE $_ ADD urgent boolean DEFAULT false") foreach qw(large toasted planted);
+is(await_result('large'), 'expired: 2 matching, 1098 expired, 2 repaired', 'a large table is not sent as a whole');
+is(await_result('toasted'), 'expired: 1 matching, 4 expired, 1 repaired',
+	'a row is sent if only its TOASTed value has expired');
+is(await_result('planted'), 'equal: 2 matching, 2 repaired', 'a row is sent if its key was wrongly deleted');
+warnings_become($node, '', 'no warning of a new column stays');
+
+if ($node->pg_version >= 15)
+{
+	query($node, "CREATE TABLE filtered (id int PRIMARY KEY, v text); INSERT INTO filtered VALUES (1, 'a')");
+	create_pipeline($node, 'spared_filtered', tables => ['filtered'], options => { auto_repair => 'rows',
+		resend_history => \0, snapshot => 'none', tables => { filtered => { where => 'id > 0' } } });
+	query($node, "INSERT INTO filtered VALUES (2, 'a'); ALTER TABLE filtered ALTER v TYPE text USING upper(v)");
+	warnings_become($node, qr/^filtered rewritten: 1 rows were not sent, .* resend_history is false\z/,
+		'the warning of a rewrite stays if spared rows may have come to pass a filter');
+}
+
+#
+# Detached partitions, with the pipeline's own publications and with the user's
+#
+query($node, 'CREATE DATABASE parts');
+query($node, <<"SQL", database => 'parts');
+CREATE EXTENSION transactional_kafka;
+CREATE SERVER kafka FOREIGN DATA WRAPPER transactional_kafka OPTIONS ("bootstrap.servers" '@{[ broker() ]}');
+CREATE TABLE root (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE other (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE plain PARTITION OF root FOR VALUES IN (1, 11);
+CREATE TABLE deep PARTITION OF root FOR VALUES IN (2) PARTITION BY LIST (id);
+CREATE TABLE deep_1 PARTITION OF deep FOR VALUES IN (2);
+CREATE TABLE concurrent PARTITION OF root FOR VALUES IN (3);
+CREATE TABLE unfinished PARTITION OF root FOR VALUES IN (4);
+CREATE TABLE moved PARTITION OF root FOR VALUES IN (5);
+INSERT INTO root SELECT generate_series(1, 5);
+CREATE PUBLICATION everything FOR ALL TABLES WITH (publish_via_partition_root);
+SQL
+
+sub run { return query($node, $_[0], database => 'parts'); }
+
+my @pipelines = qw(detached_own detached_users detached_default);
+my %spares = (resend_history => \0, topic_partitions => 1);
+create_pipeline($node, 'detached_own', database => 'parts', options => { %spares, include => 'public[.].*' });
+create_pipeline($node, 'detached_users', database => 'parts', publication => 'everything', options => \%spares);
+create_pipeline($node, 'detached_default', database => 'parts', options => { include => 'public[.].*' });
+
+run('ALTER TABLE root DETACH PARTITION plain; INSERT INTO plain VALUES (11)');
+run('ALTER TABLE root DETACH PARTITION deep');
+run('BEGIN; ALTER TABLE root DETACH PARTITION moved; ALTER TABLE other ATTACH PARTITION moved FOR VALUES IN (5); END');
+
+# The workers see the state between the two transactions of the command.
+my $reader = Session->new($node, 'parts');
+$reader->run($_) foreach 'BEGIN', 'TABLE root';
+my $detach = Session->new($node, 'parts');
+$detach->run($_) foreach "SET lock_timeout = '100ms'", 'ALTER TABLE root DETACH PARTITION concurrent CONCURRENTLY';
+$reader->run('COMMIT');
+is(run('SELECT count(*) FROM pg_inherits WHERE inhdetachpending'), 1, 'a partition is half detached');
+run('CREATE TABLE noticed (id int PRIMARY KEY)');
+settle($node, $_, database => 'parts') foreach @pipelines;
+run('ALTER TABLE root DETACH PARTITION concurrent FINALIZE');
+settle($node, $_, database => 'parts') foreach @pipelines;
+
+# The worker of a paused pipeline has noticed neither the snapshot nor the new partition.
+run("CALL kafka.pause('$_')") foreach @pipelines;
+run("SELECT kafka.resync('$_', 'unfinished')") foreach @pipelines;
+run($_) foreach 'ALTER TABLE root DETACH PARTITION unfinished',
+  'CREATE TABLE young PARTITION OF root FOR VALUES IN (6)',
+  'INSERT INTO root VALUES (6)', 'ALTER TABLE root DETACH PARTITION young';
+run("CALL kafka.resume('$_')") foreach @pipelines;
+settle($node, $_, database => 'parts') foreach @pipelines;
+
+sub list_ids
+{
+	my ($topic) = @_;
+
+	return '' unless grep { $_ eq $topic } KafkaRequest::list_topics(broker());
+	return join ' ', sort map { value($_)->{op} . value($_)->{after}{id} } consume($topic);
+}
+
+foreach my $pipeline (qw(detached_own detached_users))
+{
+	is(list_ids("$pipeline.public.plain"), 'c11', "$pipeline sends only the later changes of a detached partition");
+	is(list_ids("$pipeline.public.deep"), '', "$pipeline sends no rows of a detached partitioned table");
+	is(list_ids("$pipeline.public.concurrent"), '', "$pipeline sends no rows after DETACH CONCURRENTLY");
+	is(list_ids("$pipeline.public.unfinished"), 'r4', "$pipeline finishes the snapshot of a detached partition");
+	is(list_ids("$pipeline.public.other"), 'r5', "$pipeline sends a partition that is attached to another table");
+}
+is(list_ids('detached_own.public.young'), '', 'a partition gets no snapshot if it came and went during a pause');
+is(list_ids('detached_default.public.deep'), 'r2', 'by default a detached partition gets a snapshot');
+
+# The topic of that partition lacks a row, although no record has expired.
+run(q(SELECT kafka.alter_pipeline('detached_own', '{"auto_repair": "rows"}'); ALTER TABLE plain ADD n int DEFAULT 1));
+wait_until { verification($node, 'detached_own', 'plain', database => 'parts') } 'the repair of plain';
+is(verification($node, 'detached_own', 'plain', database => 'parts'), 'different: 1 matching, 1 missing, 1 repaired',
+	'a spared row counts as missing if neither retention nor the option snapshot explains it');
+
+$node->stop;
+done_testing();
