@@ -482,7 +482,7 @@ rule_applies(const IdleRule *rule, const OptionUse *use)
 static bool
 asks_for_something(Jsonb *given, const char *option)
 {
-	static const char *const on_by_default[] = {"tombstones", "register_schemas", "resend_shared_keys"};
+	static const char *const on_by_default[] = {"tombstones", "register_schemas", "resend_shared_keys", "resend_history"};
 	const JsonbValue *value = tk_find_option(given, option);
 
 	if (value == NULL || value->type != jbvBool || value->val.boolean)

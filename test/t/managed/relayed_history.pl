@@ -151,7 +151,8 @@ is(verification($relay, $pipelines[-1], 'unstored.added'), 'expired: 3 matching,
 my %after = count_reads(qw(added parts_1));
 is($after{parts_1} - $before{parts_1}, 0, 'a detached partition is not read at the source');
 note "rows that the repairs have read: ", $after{added} - $before{added};
-cmp_ok($after{added} - $before{added}, '<=', @pipelines * (20 + 15), 'each repair reads the table at the source only once');
+cmp_ok($after{added} - $before{added}, '<=', @pipelines * (20 + 15),
+	'each repair reads the table at the source only once');
 
 # The topic of parts has the stale key of the detached partition.
 my $log = -s $relay->logfile;
