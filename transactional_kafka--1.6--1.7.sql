@@ -128,6 +128,51 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline, pg_lsn) IS 'internal: why a pipeline waits for the user';
 
+CREATE OR REPLACE FUNCTION kafka.relay_choose_doubt(earlier jsonb, received jsonb, is_late boolean, is_new boolean,
+	is_filled boolean, is_doubted boolean, has_obstacle boolean, are_both_empty boolean,
+	OUT why text, OUT difference text, OUT kind kafka.relay_doubt_kind)
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	gets_inserts boolean := received ?| '{membership, inserts_published}' AND NOT has_obstacle;
+	has_new_membership boolean := received -> 'membership' IS DISTINCT FROM earlier -> 'membership';
+
+	-- A description that says nothing new must not let the ranges of a first copy begin anew.
+	begins_first_copy boolean := NOT is_filled AND (NOT is_doubted OR has_new_membership);
+
+	-- The inserts into a new partition are published with its root.
+	was_overlooked boolean := is_new AND is_late AND NOT received ?| '{bound, unwanted_before}';
+BEGIN
+	difference := 'same';
+	kind := 'general';
+	IF begins_first_copy OR NOT gets_inserts THEN
+		why := CASE WHEN received ? 'membership' THEN 'it has rows that the stream lacks'
+			ELSE 'the source could not publish it at once' END;
+		difference := CASE WHEN gets_inserts AND NOT was_overlooked THEN 'keys' ELSE 'changes' END;
+	ELSIF received ? 'inserts_published' OR earlier ? 'inserts_published'
+		OR (NOT is_late AND received ? 'inserts_only' <> earlier ? 'inserts_only')
+	THEN
+		why := CASE WHEN NOT are_both_empty THEN 'the source has published only its inserts' END;
+		kind := 'only_inserts';
+	ELSIF has_new_membership AND earlier IS NOT NULL THEN
+		why := 'the source may not have published all its changes';
+	ELSIF received -> 'file' <> earlier -> 'file' OR EXISTS (
+		-- DROP EXPRESSION makes an old column appear.
+		SELECT FROM jsonb_array_elements(received -> 'columns') c
+		WHERE c -> 'number' <= earlier -> 'last_column'
+			AND NOT earlier -> 'columns' @> jsonb_build_array(jsonb_build_object('number', c -> 'number')))
+	THEN
+		why := 'the source has rewritten it';
+	ELSIF is_late AND received -> 'columns' <> earlier -> 'columns' AND
+		-- No command reports the tables whose defaults have a label that it has renamed.
+		ARRAY(SELECT c - '{default, missing}'::text[] FROM jsonb_array_elements(received -> 'columns') c)
+		<> ARRAY(SELECT c - '{default, missing}'::text[] FROM jsonb_array_elements(earlier -> 'columns') c)
+	THEN
+		why := 'no event trigger has reported a migration';
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_doubt(jsonb, jsonb, boolean, boolean, boolean, boolean, boolean, boolean) IS
+'internal: the doubt that a description raises';
+
 CREATE OR REPLACE FUNCTION kafka.relay_choose_step(copy regclass, plan jsonb, most_bytes bigint, OUT step text, OUT request jsonb,
 	OUT keys text[], OUT notes text[])
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
@@ -535,6 +580,50 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_relation(jsonb, jsonb) IS 'internal: alters a copy by a Relation message';
 
+CREATE OR REPLACE FUNCTION kafka.relay_follow_table(received jsonb, is_late boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	missing jsonb := kafka.relay_list_missing_types(received);
+	is_successor boolean := missing IS NOT NULL AND kafka.relay_takes_sent_name(received);
+	known kafka.relay_table;
+	is_new boolean;
+	notes jsonb;
+	plan record;
+	d record;
+BEGIN
+	SELECT * INTO known FROM kafka.relay_table WHERE source_oid = (received ->> 'oid')::oid FOR UPDATE;
+	is_new := NOT FOUND;
+	received := kafka.relay_drop_repeats(received);
+	notes := kafka.relay_date_table(known."table", known.description, received)
+		|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing, 'twin', known.description -> 'twin'));
+	plan := kafka.relay_plan_copy(known."table", known.description, received, missing);
+
+	-- A type may be created at any moment.  If the steps above have found it, this one finds it too.
+	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
+	known := kafka.relay_shape_copy(known, kafka.relay_add_inherited(plan.shape), plan.obstacle IS NOT NULL);
+	PERFORM kafka.relay_give_equalities(received);
+	PERFORM kafka.relay_subscribe(known."table", plan.applies) WHERE plan.applies IS NOT NULL;
+	PERFORM kafka.relay_warn_unpublished(known."table")
+	WHERE kafka.relay_is_published_late(known."table", known.description, received, is_late);
+	IF known.is_supplied THEN
+		d := kafka.relay_choose_supplied_doubt(known, received, is_late, is_new, plan.obstacle IS NOT NULL,
+			kafka.relay_are_both_empty(known."table", received));
+	ELSE
+		d := kafka.relay_choose_doubt(known.description, received, is_late, is_new, known.filled,
+			known.doubt IS NOT NULL, plan.obstacle IS NOT NULL, kafka.relay_are_both_empty(known."table", received));
+	END IF;
+	PERFORM kafka.relay_doubt(ARRAY[known."table"], d.why, kafka.relay_difference(d.difference), kind => d.kind)
+	WHERE d.why IS NOT NULL;
+	notes := notes || kafka.relay_note_rewrite(known, received, is_late, d.why);
+	PERFORM kafka.relay_store_description(known, received, notes, plan.obstacle, plan.hint);
+	PERFORM kafka.relay_follow_root(known, received) WHERE received ? 'bound' AND NOT is_new;
+	PERFORM kafka.relay_request_first_rows(known."table")
+	WHERE (known.is_supplied OR is_new) AND NOT known.filled AND plan.applies AND received -> 'logged' = 'true';
+	PERFORM kafka.relay_follow_own_row(known."table", known.description, received);
+	PERFORM kafka.relay_follow_successor(known."table", is_late) WHERE is_successor AND NOT plan.goes_on;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_table(jsonb, boolean) IS 'internal: creates or alters the copy of a table';
+
 CREATE FUNCTION kafka.relay_forget_missing(description jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT description || jsonb_build_object('columns', ARRAY(
@@ -628,13 +717,42 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_shared_options() IS 'internal: the options that a successor must have too';
 REVOKE ALL ON FUNCTION kafka.relay_list_shared_options() FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_note_rewrite(known kafka.relay_table, received jsonb, is_late boolean, why text)
+RETURNS jsonb LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	earlier jsonb := CASE WHEN known.doubt IS NULL THEN '{"columns": []}'
+		WHEN known.description #> '{rewrite, doubts}' = to_jsonb(known.doubts) THEN known.description -> 'rewrite' END;
+	altered jsonb;
+BEGIN
+	IF earlier IS NULL THEN
+		RETURN '{}';
+	ELSIF why IS DISTINCT FROM 'the source has rewritten it' THEN
+		RETURN CASE WHEN known.doubt IS NULL THEN '{}' ELSE jsonb_build_object('rewrite', earlier) END;
+	END IF;
+
+	-- If the command has neither altered nor added a column, the new file has another cause, which is unknown.
+	IF received ? 'altered_columns' AND NOT is_late THEN
+		altered := to_jsonb(ARRAY(SELECT n FROM jsonb_array_elements(received -> 'altered_columns') n
+			WHERE n <= known.description -> 'last_column'));
+		altered := CASE WHEN altered <> '[]' OR received -> 'last_column' > known.description -> 'last_column'
+			THEN altered END;
+	END IF;
+	RETURN (
+		SELECT jsonb_build_object('rewrite', jsonb_strip_nulls(jsonb_build_object('doubts', t.doubts, 'why', t.doubt,
+			'columns', earlier -> 'columns' || altered)))
+		FROM kafka.relay_table t WHERE t."table" = known."table");
+END $$;
+COMMENT ON FUNCTION kafka.relay_note_rewrite(kafka.relay_table, jsonb, boolean, text) IS
+'internal: the note that a rewrite is the only cause of a doubt';
+REVOKE ALL ON FUNCTION kafka.relay_note_rewrite(kafka.relay_table, jsonb, boolean, text) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_store_description(known kafka.relay_table, received jsonb, notes jsonb,
 	reason text, hint text)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	UPDATE kafka.relay_table t
 	SET description = received - '{attached_empty, missing_types, moved_empty, succeeds, written}'::text[]
-			- '{published_before, repeatable, snapshot, unattached, xid}'::text[]
+			- '{altered_columns, published_before, repeatable, snapshot, unattached, xid}'::text[]
 			|| notes,
 		obstacle = reason, obstacle_hint = hint,
 		doubt = CASE WHEN received -> 'logged' = 'false' THEN NULL ELSE doubt END,

@@ -20,6 +20,7 @@
 #include "relay/copies.h"
 #include "relay/definition.h"
 #include "relay/first_rows.h"
+#include "relay/rewrites.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_request.h"
@@ -128,6 +129,9 @@ tk_report_to_pipeline(const TkSentTable *table, Oid relid, TkCopyDifference diff
 		tk_request_later(table->d, list_make1_oid(relid), TK_REQUEST_COPY, TK_REPEAT_REWRITE);
 	if (lost && !first && difference != TK_COPY_SAME)
 		tk_keep_keys(table->d, table->relid, TK_LOSS_HISTORY);
+	if (!is_outbox && !first && !lost && !sends_rows && difference != TK_COPY_SAME && difference != TK_COPY_CHANGES &&
+		tk_warn_of_rewrite(table, relid, difference == TK_COPY_VALUES, why))
+		return;
 	if (is_outbox && (lost || difference == TK_COPY_CHANGES))
 		warn_of_copy(table, relid, TK_WARNING_SKIPPED, "events", why);
 	else if (!is_outbox && !first && difference >= TK_COPY_KEYS)

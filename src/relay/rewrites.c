@@ -15,65 +15,59 @@
  */
 #include "postgres.h"
 
-#include "relay/doubts.h"
 #include "relay/rewrites.h"
+#include "relay/rows.h"
 #include "server/catalog/warnings.h"
 #include "server/table/table_key.h"
 #include "server/table/types.h"
 #include "sql/ddl/shapes.h"
 
-/* Returns whether the altered columns are known, and their names. */
+/* Returns whether the altered columns are known, in one row with the name of each, or in one with null. */
 #define FIND_REWRITE \
-	"SELECT r ? 'columns', (SELECT kafka.relay_list_names(jsonb_agg(c -> 'name')) " \
-	"FROM jsonb_array_elements(description -> 'columns') c WHERE r -> 'columns' @> (c -> 'number')) " \
-	"FROM kafka.relay_table, LATERAL (SELECT description -> 'rewrite') n (r) " \
+	"SELECT r ? 'columns', c ->> 'name' " \
+	"FROM kafka.relay_table CROSS JOIN jsonb_extract_path(description, 'rewrite') r " \
+	"LEFT JOIN jsonb_array_elements(description -> 'columns') c ON r -> 'columns' @> (c -> 'number') " \
 	"WHERE \"table\" = $1::oid AND r -> 'doubts' = to_jsonb(doubts) AND r ->> 'why' = $2"
 
-/* May new values in these columns (String) leave stale keys in the topic? */
+/* May new values in the altered columns leave stale keys in the topic? */
 static bool
-may_change_keys(const TkSentTable *table, Oid relid, const List *columns)
+may_change_keys(const TkSentTable *table, Oid relid, TkTextRows altered)
 {
 	TkRelation *shape = tk_describe_shape(table);
-	const ListCell *lc;
+	List	   *key = NIL;
 
-	if (shape == NULL)
+	if (shape == NULL || tk_find_membership(table)->filter != NULL)
 		return true;
 	tk_describe_shape_key(table, shape, list_make1_oid(relid));
-	foreach(lc, columns)
+	for (int i = 0; i < shape->nkeys; i++)
+		key = lappend(key, pstrdup(shape->columns[shape->keys[i]].name));
+	for (int i = 0; i < altered.nrows; i++)
 	{
-		const char *name = strVal(lfirst(lc));
+		const char *name = tk_text_at(altered, i, 1);
 
-		if (shape->nkeys == 0 || tk_has_column(table->entry->partition_by, name) ||
-			tk_find_membership(table)->filter != NULL)
+		if (tk_has_column(key, tk_copy_name(name)) || tk_has_column(table->entry->partition_by, name))
 			return true;
-		for (int i = 0; i < shape->nkeys; i++)
-		{
-			if (strcmp(shape->columns[shape->keys[i]].name, tk_copy_name(name)) == 0)
-				return true;
-		}
 	}
-	return false;
+	return key == NIL;
 }
 
 bool
-tk_warn_of_rewrite(const TkSentTable *table, Oid relid, TkCopyDifference difference, const char *why)
+tk_warn_of_rewrite(const TkSentTable *table, Oid relid, bool has_same_keys, const char *why)
 {
 	TkWarning	warning = {.table = table->relid,.members = list_make1_oid(relid),.loses_no_rows = true};
 	const char *lacking = "values";
 	TkTextRows	rewrite;
 	bool		knows_columns;
-	List	   *columns;
 
-	if (table->options->resend_history || difference == TK_COPY_SAME || difference == TK_COPY_CHANGES)
+	if (table->options->resend_history)
 		return false;
 	rewrite = tk_relay_query(FIND_REWRITE, TK_ARGS(psprintf("%u", relid), why));
 	if (rewrite.nrows == 0)
 		return false;
 	knows_columns = tk_bool_at(rewrite, 0, 0);
-	columns = tk_split_names(tk_text_at(rewrite, 0, 1));
-	if (knows_columns && columns == NIL)
+	if (knows_columns && tk_text_at(rewrite, 0, 1) == NULL)
 		warning.kind = TK_WARNING_COLUMN_ADDED;
-	else if (difference == TK_COPY_VALUES || (knows_columns && !may_change_keys(table, relid, columns)))
+	else if (has_same_keys || (knows_columns && !may_change_keys(table, relid, rewrite)))
 		warning.kind = TK_WARNING_REWRITTEN;
 	else
 	{

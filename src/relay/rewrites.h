@@ -7,13 +7,12 @@
 
 #include "postgres.h"
 
-#include "relay/copies.h"
 #include "sql/tables/sent.h"
 
 /*
- * Takes the arguments of tk_report_to_pipeline().  Returns false, and gives no warning, if the option is true or the
- * difference may have another cause than a rewrite that keeps the keys.
+ * Returns false, and gives no warning, if the option is true or the doubt "why" has another cause than a rewrite.
+ * has_same_keys: a comparison of the copy has found only other values.
  */
-extern bool tk_warn_of_rewrite(const TkSentTable *table, Oid relid, TkCopyDifference difference, const char *why);
+extern bool tk_warn_of_rewrite(const TkSentTable *table, Oid relid, bool has_same_keys, const char *why);
 
 #endif							/* TK_RELAY_REWRITES_H */

@@ -51,6 +51,14 @@ typedef enum TkFinding
 	TK_FINDINGS
 } TkFinding;
 
+/* Does a repair leave out the rows whose keys the topic lacks?  See spared_rows.c. */
+typedef enum TkSparing
+{
+	TK_SPARE_NONE,
+	TK_SPARE_IF_SAME_KEYS,		/* yes, unless the topic has stale keys */
+	TK_SPARE_ALL
+} TkSparing;
+
 /* The mismatches of one round.  The next round compares all of these keys again. */
 typedef struct TkFindings
 {
@@ -159,6 +167,8 @@ typedef struct TkComparison
 
 	/* For kafka.repair() */
 	bool		sends_expired;
+	TkSparing	sparing;
+	int64		spared;			/* these rows are in no other count */
 	bool		has_toasted;	/* a row that was listed for tk_resend_rows() has a TOASTed value */
 	bool		resent;			/* tk_resend_rows() has repaired the topic without a comparison */
 	TkItemSort *lacking_rows;	/* the rows to send, in the physical order of the table */

@@ -431,6 +431,11 @@ judge_key(Judging *judging)
 		c->deleted += row == NULL && (key->suspect_flags & TK_ITEM_WAS_STALE) != 0;
 		return;
 	}
+	if (c->sparing != TK_SPARE_NONE && c->round == 1 && !key->newest.is_set && key->nforms == 0)
+	{
+		c->spared++;
+		return;
+	}
 
 	plan_next_read(c, key, row);
 	finding = classify_key(c, key, record);

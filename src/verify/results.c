@@ -25,6 +25,7 @@
 #include "verify/examples.h"
 #include "verify/results.h"
 #include "verify/silent.h"
+#include "verify/spared_rows.h"
 #include "verify/topic.h"
 
 /* May consumers still have rows that were sent without a key?  No delete removes those, but a later TRUNCATE does. */
@@ -41,11 +42,11 @@ name_result(const TkComparison *c)
 
 	if (c->no_verdict != NULL)
 		return "no verdict";
-	if (keys[TK_FOUND_MISSING] + keys[TK_FOUND_STALE] + keys[TK_FOUND_DIFFERENT] > 0)
+	if (tk_count_found(c, TK_FOUND_MISSING) + keys[TK_FOUND_STALE] + keys[TK_FOUND_DIFFERENT] > 0)
 		return "different";
 	if (keys[TK_FOUND_UNSETTLED] > 0)
 		return "unsettled";
-	if (keys[TK_FOUND_EXPIRED] > 0)
+	if (tk_count_found(c, TK_FOUND_EXPIRED) > 0)
 		return "expired";
 	if (c->unsent_child != NULL || (has_keyless_rows(c) && (c->warned_kinds & TK_WARNINGS_OF_MISPLACED) != 0))
 		return "incomplete";
@@ -105,6 +106,7 @@ explain_result(const TkComparison *c)
 		return c->no_verdict;
 	initStringInfo(&reasons);
 	add_reason(&reasons, explain_differences(c));
+	add_reason(&reasons, tk_explain_spared(c));
 	if (c->found.cut > 0)
 		add_reason(&reasons, psprintf(INT64_FORMAT " rows lack values that the option cut_large_values has cut; a "
 									  "repair sends them once the size limits are raised", c->found.cut));
@@ -140,7 +142,7 @@ store_newer_columns(const TkComparison *c)
 		4, {INT4OID, OIDOID, INT8OID, BOOLOID}, NULL
 	};
 	Datum		values[] = {Int32GetDatum(c->request->pipeline_id), ObjectIdGetDatum(c->relid),
-	Int64GetDatum(c->found.keys[TK_FOUND_EXPIRED]), BoolGetDatum(c->request->automatic)};
+	Int64GetDatum(tk_count_found(c, TK_FOUND_EXPIRED)), BoolGetDatum(c->request->automatic)};
 
 	if (get_attnum(tk_own_table("verification"), "expired") != InvalidAttrNumber)
 		(void) tk_execute(&update, values, c->no_verdict == NULL ? NULL : "  n ", false);
@@ -167,7 +169,8 @@ replace_row(const TkComparison *c)
 		Int32GetDatum(c->request->pipeline_id), ObjectIdGetDatum(c->relid),
 		CStringGetTextDatum(c->topic != NULL ? c->topic : ""), CStringGetTextDatum(name_result(c)),
 		CStringGetTextDatum(reason != NULL ? reason : ""),
-		Int64GetDatum(c->matching), Int64GetDatum(keys[TK_FOUND_MISSING]), Int64GetDatum(keys[TK_FOUND_STALE]),
+		Int64GetDatum(c->matching), Int64GetDatum(tk_count_found(c, TK_FOUND_MISSING)),
+		Int64GetDatum(keys[TK_FOUND_STALE]),
 		Int64GetDatum(keys[TK_FOUND_DIFFERENT]), Int64GetDatum(keys[TK_FOUND_UNSETTLED]),
 		Int64GetDatum(c->foreign_records), Int64GetDatum(c->damaged_records),
 		Int64GetDatum(c->repaired), Int64GetDatum(c->deleted),
@@ -218,7 +221,7 @@ static void
 settle_warnings(const TkComparison *c)
 {
 	const int64 *keys = c->found.keys;
-	uint64		kinds = tk_verifiable_kinds();
+	uint64		kinds = tk_verifiable_kinds() & tk_kinds_despite_spared(c);
 	uint64		of_keyless;
 
 	if (keys[TK_FOUND_STALE] > 0 || c->resent)

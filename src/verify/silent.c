@@ -166,9 +166,10 @@ find_requests(Oid relid)
 
 /* Ends the requests from before the comparison.  what: NULL if the topic is right. */
 static void
-conclude(Oid relid, bool has_stale_keys, const char *what)
+conclude(Oid relid, TkWarningKind kind, const char *what)
 {
-	TkWarning	warning = {.kind = has_stale_keys ? TK_WARNING_SKIPPED : TK_WARNING_ROWS_MISSING,.table = relid};
+	TkWarning	warning = {.kind = kind,.table = relid};
+	bool		has_stale_keys = kind == TK_WARNING_SKIPPED;
 	bool		resyncs = tk_pipeline->options->resync_after_rewrite;
 	List	   *leaves = NIL;
 	ListCell   *lc;
@@ -196,7 +197,8 @@ conclude(Oid relid, bool has_stale_keys, const char *what)
 void
 tk_fail_silent_comparison(Oid relid, const char *why)
 {
-	conclude(relid, true, psprintf("may lack rows, values and deletes, because it could not be compared: %s", why));
+	conclude(relid, TK_WARNING_SKIPPED,
+			 psprintf("may lack rows, values and deletes, because it could not be compared: %s", why));
 }
 
 bool
@@ -244,10 +246,14 @@ tk_end_silent_comparison(const TkComparison *c)
 	if (c->outdated || is_in_doubt(c->relid))
 		return;
 	if (c->no_verdict != NULL)
-		conclude(c->relid, false, psprintf("may lack rows or values, because it can't be compared: %s", c->no_verdict));
+		conclude(c->relid, TK_WARNING_ROWS_MISSING,
+				 psprintf("may lack rows or values, because it can't be compared: %s", c->no_verdict));
 	else if (keys[TK_FOUND_STALE] > 0 && (c->operations & TK_OP_DELETE) != 0 &&
 			 (lacks_rows || c->seen_kept_keys == NIL))
-		conclude(c->relid, true, "lacks deletes, and maybe rows or values");
+		conclude(c->relid, TK_WARNING_SKIPPED, "lacks deletes, and maybe rows or values");
+	else if (!tk_pipeline->options->resend_history && keys[TK_FOUND_DIFFERENT] > 0 &&
+			 (keys[TK_FOUND_MISSING] == 0 || !tk_pipeline->options->snapshot))
+		conclude(c->relid, TK_WARNING_REWRITTEN, "lacks values");
 	else
-		conclude(c->relid, false, lacks_rows ? "lacks rows or values" : NULL);
+		conclude(c->relid, TK_WARNING_ROWS_MISSING, lacks_rows ? "lacks rows or values" : NULL);
 }

@@ -240,6 +240,12 @@ BEGIN
 			marks := marks || jsonb_build_object('attached_empty', kafka_relay_NAME.is_empty(relid));
 		END IF;
 
+		-- A rewrite can have changed the values of only these columns.  Younger transactions may add others.
+		IF NOT late AND former IS NOT NULL THEN
+			marks := marks || jsonb_build_object('altered_columns', ARRAY(
+				SELECT DISTINCT attnum FROM pg_attribute WHERE attrelid = relid AND attnum > 0 AND age(xmin) <= 0));
+		END IF;
+
 		-- If a table is older than the patterns, its earlier changes were not wanted.
 		IF former IS DISTINCT FROM (kafka_relay_NAME.find_membership(relid)).kind THEN
 			marks := marks || (

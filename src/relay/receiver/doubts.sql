@@ -74,7 +74,11 @@ BEGIN
 			AND NOT earlier -> 'columns' @> jsonb_build_array(jsonb_build_object('number', c -> 'number')))
 	THEN
 		why := 'the source has rewritten it';
-	ELSIF is_late AND received -> 'columns' <> earlier -> 'columns' THEN
+	ELSIF is_late AND received -> 'columns' <> earlier -> 'columns' AND
+		-- No command reports the tables whose defaults have a label that it has renamed.
+		ARRAY(SELECT c - '{default, missing}'::text[] FROM jsonb_array_elements(received -> 'columns') c)
+		<> ARRAY(SELECT c - '{default, missing}'::text[] FROM jsonb_array_elements(earlier -> 'columns') c)
+	THEN
 		why := 'no event trigger has reported a migration';
 	END IF;
 END $$;

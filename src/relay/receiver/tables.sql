@@ -224,7 +224,7 @@ RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	UPDATE kafka.relay_table t
 	SET description = received - '{attached_empty, missing_types, moved_empty, succeeds, written}'::text[]
-			- '{published_before, repeatable, snapshot, unattached, xid}'::text[]
+			- '{altered_columns, published_before, repeatable, snapshot, unattached, xid}'::text[]
 			|| notes,
 		obstacle = reason, obstacle_hint = hint,
 		doubt = CASE WHEN received -> 'logged' = 'false' THEN NULL ELSE doubt END,
@@ -283,6 +283,7 @@ BEGIN
 	END IF;
 	PERFORM kafka.relay_doubt(ARRAY[known."table"], d.why, kafka.relay_difference(d.difference), kind => d.kind)
 	WHERE d.why IS NOT NULL;
+	notes := notes || kafka.relay_note_rewrite(known, received, is_late, d.why);
 	PERFORM kafka.relay_store_description(known, received, notes, plan.obstacle, plan.hint);
 	PERFORM kafka.relay_follow_root(known, received) WHERE received ? 'bound' AND NOT is_new;
 	PERFORM kafka.relay_request_first_rows(known."table")

@@ -191,7 +191,7 @@ is_first_join(const TkDefinition *d, const TkJoin *join)
 	ListCell   *lc;
 
 	if (join->one_of_many || d->publication != NULL || tk_load_table_entry(d, join->relid) != NULL ||
-		SearchSysCacheExists1(RELOID, ObjectIdGetDatum(join->predecessor)))
+		SearchSysCacheExists1(RELOID, ObjectIdGetDatum(join->predecessor)) || tk_spares_detached(d, join->relid))
 		return false;
 	foreach(lc, tk_tables_below(list_make1_oid(join->relid)))
 	{
