@@ -14,7 +14,8 @@ my %others = (
 	'it is a remedy, which the user may have set by SQL' =>
 	  [qw(cut_large_values ignore_warnings oversize register_schemas undeliverable)],
 	'it only concerns later snapshots, repairs and migrations' => [
-		qw(auto_delete auto_repair expect follow resend_shared_keys resync_after_rewrite set_replica_identity snapshot)
+		qw(auto_delete auto_repair expect follow resend_history resend_shared_keys resync_after_rewrite
+		  set_replica_identity snapshot)
 	],
 	'it changes no record' => [
 		qw(checkpoint_interval checkpoint_max_bytes checkpoint_max_records checkpoint_timeout create_topics hosts
