@@ -179,7 +179,7 @@ check_name_is_free(TkSource *source, TkRelay *relay)
 				 tk_bool_at(found, 0, 0) ? errhint("Choose another name.") :
 				 errhint("If that relay is lost, add \"adopt\": true to the options, and this one goes on from its "
 						 "slot. Otherwise choose another name. On a clone of that relay's source, or to give up the "
-						 "changes that the slot has, run this in the source's database: %s",
+						 "changes that the slot has, run this in its database at the source: %s",
 						 is_prepared ? tk_propose_release(relay) : tk_propose_removal(relay))));
 	return is_prepared || relay->adopts;
 }
