@@ -10,6 +10,11 @@ SELECT kafka.secure_schema();
 -- In spite of "confirm": "kafka", the source's slot has passed what Kafka has (src/relay/tap/confirmation.c).
 ALTER TABLE kafka.relay ADD relies_on_disk boolean NOT NULL DEFAULT false;
 
+-- A successor finds a wanted key again if the slot still has its change (src/relay/handover.c).  The slot waits for the
+-- keys that are marked so, unless they were noted up to the position "wanted_passed".
+ALTER TABLE kafka.relay_wanted ADD is_in_slot boolean;
+ALTER TABLE kafka.relay ADD wanted_passed pg_lsn NOT NULL DEFAULT '0/0';
+
 -- The image asks this before it creates a relay, because an adoption brings the lost pipeline's names in Kafka.
 CREATE FUNCTION kafka.relay_finds_lost(relay name, source text) RETURNS boolean
 AS 'MODULE_PATHNAME', 'tk_relay_finds_lost' LANGUAGE C STRICT SET search_path = pg_catalog, pg_temp;
@@ -489,6 +494,38 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_conclude_read(regclass, jsonb, text[], text[], text[]) IS
 'internal: stores the result of a step of a copy by ranges';
 
+CREATE OR REPLACE FUNCTION kafka.relay_conclude_supply(outcome jsonb, last text[]) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+	pipeline integer := outcome ->> 'pipeline';
+	copy oid := outcome ->> 'copy';
+	count integer := outcome ->> 'rows';
+	is_full boolean := count >= (outcome ->> 'limit')::integer OR outcome @> '{"is_full": true}';
+BEGIN
+	UPDATE kafka.relay_supply s
+	SET read_to = CASE WHEN is_full AND NOT by_keys THEN last END,
+		read_until = CASE WHEN is_full THEN kafka.relay_keep_bounds(outcome || jsonb_build_object('last', last)) END,
+		is_read = NOT by_keys AND NOT is_full,
+		sizes = kafka.relay_adapt_sizes(sizes, outcome),
+		rows_done = rows_done + count
+	WHERE (pipeline_id, "table") = (pipeline, copy) AND concat(s.ctid, s.xmin) = outcome ->> 'version';
+	IF NOT FOUND THEN
+		RETURN false;
+	END IF;
+	WITH served AS (
+		DELETE FROM kafka.relay_wanted w
+		WHERE outcome ? 'taken' AND (pipeline_id, "table") = (pipeline, copy)
+			AND (SELECT outcome -> 'taken') ? concat(w.ctid, w.xmin)
+		RETURNING noted_at, key, keys[((SELECT outcome -> 'taken') ->> concat(w.ctid, w.xmin))::integer + 1:],
+			is_in_slot)
+	INSERT INTO kafka.relay_wanted SELECT pipeline, copy, * FROM served WHERE keys <> '{}';
+	UPDATE kafka.relay_table SET failure = NULL, retry_at = NULL WHERE "table" = copy AND retry_at IS NOT NULL;
+	PERFORM kafka.relay_review(copy) WHERE FOUND;
+	RETURN true;
+END $$;
+COMMENT ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) IS
+'internal: stores the result of a read for a pipeline';
+
 CREATE OR REPLACE FUNCTION kafka.relay_digest_options(options jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_object_agg(key, md5(value)), '{}') FROM jsonb_each_text(options)
@@ -645,6 +682,27 @@ $$;
 COMMENT ON FUNCTION kafka.relay_keeps_values(jsonb, jsonb) IS 'internal: whether a new file has the old values';
 REVOKE ALL ON FUNCTION kafka.relay_keeps_values(jsonb, jsonb) FROM PUBLIC;
 
+CREATE OR REPLACE FUNCTION kafka.relay_list_debts(p kafka.pipeline, OUT copy regclass, OUT root regclass, OUT note jsonb,
+	OUT is_outbox boolean, OUT is_leaf boolean, OUT owes_rows boolean, OUT has_migrated boolean)
+RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT copy, root, note, o.options ->> 'route' = 'outbox' IS TRUE, is_leaf,
+		is_leaf AND coalesce(note ? 'unfinished', p.options ->> 'snapshot' = 'initial', false),
+		note ->> 'shape' <> kafka.relay_digest_shape(t.description || CASE
+				WHEN kafka.relay_keeps_values(note -> 'storage', t.description)
+					AND note #> '{storage, stamps, publication}' = t.description #> '{stamps, publication}'
+				THEN jsonb_build_object('file', note #> '{storage, file}') ELSE '{}' END, note -> 'last_column')
+			OR EXISTS (SELECT FROM jsonb_path_query(t.description, '$.columns.type.oid') type WHERE type = ANY (ARRAY(
+				SELECT n.note -> 'oid'
+				FROM kafka.relay_lost_note n JOIN kafka.relay_type y ON y.source_oid = (n.note ->> 'oid')::oid
+				WHERE n.is_current AND n.note ->> 'is' = 'type' AND NOT y.description @> (n.note -> 'parts'))))
+	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table t ON t."table" = copy
+		LEFT JOIN kafka.relay_list_lost(p.name, 'copy') ON id = t.source_oid AND is_current AND note ? 'root'
+		LEFT JOIN kafka.pipeline_table o ON o.pipeline_id = p.pipeline_id AND o."table" = root,
+		LATERAL (SELECT NOT t.description ? 'partitioning' AND t.description -> 'logged' = 'true') l (is_leaf)
+	WHERE root IS NOT NULL
+$$;
+COMMENT ON FUNCTION kafka.relay_list_debts(kafka.pipeline) IS 'internal: the work that a lost pipeline has left';
+
 CREATE OR REPLACE FUNCTION kafka.relay_list_differences(p kafka.pipeline) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 	WITH noted (former, edition) AS (
@@ -702,6 +760,16 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 $$;
 COMMENT ON FUNCTION kafka.relay_list_notes() IS 'internal: what a successor must know of the pipelines';
 
+CREATE FUNCTION kafka.relay_list_passed_wanted(id integer) RETURNS SETOF regclass
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT DISTINCT "table" FROM kafka.relay_wanted, kafka.relay
+	WHERE pipeline_id = $1
+		AND (is_in_slot AND noted_at > wanted_passed AND confirm = 'kafka' AND NOT relies_on_disk) IS NOT TRUE
+	ORDER BY 1
+$$;
+COMMENT ON FUNCTION kafka.relay_list_passed_wanted(integer) IS 'internal: the wanted rows that a loss would cost';
+REVOKE ALL ON FUNCTION kafka.relay_list_passed_wanted(integer) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_list_shared_options(OUT name text, OUT edition integer) RETURNS SETOF record
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT unnest('{
@@ -716,6 +784,44 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_list_shared_options() IS 'internal: the options that a successor must have too';
 REVOKE ALL ON FUNCTION kafka.relay_list_shared_options() FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka.relay_note_copies(p kafka.pipeline) RETURNS SETOF jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'copy', 'oid', t.source_oid::bigint, 'name', copy::text,
+		'root', r.source_oid::bigint, 'last_column', t.description -> 'last_column',
+		'shape', kafka.relay_digest_shape(t.description, t.description -> 'last_column'),
+		'unfinished', nullif(root IS NOT NULL AND NOT t.description ? 'partitioning'
+			AND t.description -> 'logged' = 'true'
+			AND ((p.options ->> 'snapshot' = 'initial' AND (NOT t.filled OR s."table" IS NULL))
+				OR (s."table" IS NOT NULL AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
+					AND (s.number IS NULL OR copy NOT IN (SELECT kafka.relay_list_supplied(p.pipeline_id))))
+				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
+		'doubted', nullif((t.doubt IS NOT NULL AND t.doubt_kind > 'refill'
+				AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')))
+			OR copy IN (SELECT "table" FROM kafka.relay_comparison WHERE pipeline_id = p.pipeline_id), false),
+		'wanted', nullif(copy IN (SELECT kafka.relay_list_passed_wanted(p.pipeline_id)), false),
+		'storage', CASE WHEN root IS NOT NULL THEN kafka.relay_note_file(t.description) END,
+		'membership', t.description -> 'membership', 'old_rows', nullif(kafka.relay_needs_old_rows(t), false),
+		'warnings', w.kinds))
+	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table t ON t."table" = copy
+		LEFT JOIN kafka.relay_table r ON r."table" = root
+		LEFT JOIN kafka.snapshot s ON s.pipeline_id = p.pipeline_id AND s."table" = copy
+		LEFT JOIN (SELECT "table", jsonb_agg(DISTINCT kind) AS kinds FROM kafka.warning
+			WHERE pipeline_id = p.pipeline_id AND NOT dismissed
+				AND kind <> 'kept_hidden' GROUP BY 1) w ON w."table" = copy
+$$;
+COMMENT ON FUNCTION kafka.relay_note_copies(kafka.pipeline) IS 'internal: the notes on what a pipeline still owes';
+
+CREATE FUNCTION kafka.relay_note_file(d jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_build_object('file', d -> 'file', 'toast', d -> 'toast', 'last_column', d -> 'last_column',
+		'stamps', (d -> 'stamps') - '{keys, old_file, cleared}'::text[], 'columns', ARRAY(
+			SELECT jsonb_build_object('number', c -> 'number', 'missing', true)
+			FROM jsonb_array_elements(d -> 'columns') c WHERE c ? 'missing'))
+	WHERE d ? 'stamps'
+$$;
+COMMENT ON FUNCTION kafka.relay_note_file(jsonb) IS 'internal: what tells a VACUUM FULL from a rewrite';
+REVOKE ALL ON FUNCTION kafka.relay_note_file(jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_note_rewrite(known kafka.relay_table, received jsonb, is_late boolean, why text)
 RETURNS jsonb LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -745,6 +851,25 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_note_rewrite(kafka.relay_table, jsonb, boolean, text) IS
 'internal: the note that a rewrite is the only cause of a doubt';
 REVOKE ALL ON FUNCTION kafka.relay_note_rewrite(kafka.relay_table, jsonb, boolean, text) FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka.relay_stamp_notes() RETURNS text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN md5(concat(
+		(SELECT (heartbeat -> 'proven', confirm, store) FROM kafka.relay),
+		ARRAY(SELECT (pipeline_id, kafka.relay_list_supplied(pipeline_id)) FROM kafka.pipeline ORDER BY 1),
+		ARRAY(SELECT (pipeline_id, started, prefix, pool_size) FROM kafka.pipeline_state ORDER BY 1),
+		ARRAY(SELECT (pipeline_id, kafka.relay_list_passed_wanted(pipeline_id)) FROM kafka.pipeline ORDER BY 1),
+		(SELECT sum(hashtextextended(xmin::text, 0)) FROM (
+			SELECT xmin FROM kafka.pipeline UNION ALL SELECT xmin FROM kafka.pipeline_table
+			UNION ALL SELECT xmin FROM kafka.relay_table UNION ALL SELECT xmin FROM kafka.relay_type
+			UNION ALL SELECT xmin FROM kafka.snapshot UNION ALL SELECT xmin FROM kafka.copy_request
+			UNION ALL SELECT xmin FROM kafka.warning UNION ALL SELECT xmin FROM kafka.relay_comparison
+			UNION ALL SELECT xmin FROM kafka.written_topic UNION ALL SELECT xmin FROM kafka.kept_keys
+			UNION ALL SELECT xmin FROM pg_class WHERE relreplident = 'f'
+			UNION ALL SELECT xmin FROM kafka.field_name UNION ALL SELECT xmin FROM pg_publication_rel) r)));
+END $$;
+COMMENT ON FUNCTION kafka.relay_stamp_notes() IS 'internal: tells whether the notes are outdated';
 
 CREATE OR REPLACE FUNCTION kafka.relay_store_description(known kafka.relay_table, received jsonb, notes jsonb,
 	reason text, hint text)
@@ -832,6 +957,32 @@ BEGIN
 	END LOOP;
 END $$;
 COMMENT ON FUNCTION kafka.relay_tidy_supply(boolean) IS 'internal: ends and forgets the reads for pipelines';
+
+CREATE OR REPLACE FUNCTION kafka.relay_warn_of_backlog(relation jsonb, commit_lsn pg_lsn) RETURNS pg_lsn
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	qualified text := format('%I.%I', relation ->> 'schema', relation ->> 'name');
+	copies regclass[] := ARRAY(SELECT "table" FROM kafka.relay_table WHERE source_oid = (relation ->> 'oid')::oid);
+BEGIN
+	IF copies = '{}' AND commit_lsn >= (SELECT min(sent_lsn) FROM kafka.relay_heir) THEN
+		RAISE WARNING 'the relay leaves out changes of table %, which the source has dropped since', qualified;
+		copies := ARRAY(
+			SELECT "table" FROM kafka.relay_table JOIN pg_class c ON c.oid = "table"
+			WHERE c.oid = to_regclass(qualified) OR ((relkind = 'p' OR relhassubclass)
+					AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation))
+				OR source_oid IN (
+					SELECT (note ->> 'root')::oid FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
+	END IF;
+	PERFORM kafka.relay_warn(pipeline_id, copy, 'skipped',
+		'a new relay has left out changes from before a migration of ' || qualified, '{}')
+	FROM kafka.relay_heir JOIN kafka.pipeline USING (pipeline_id), unnest(copies) copy WHERE sent_lsn <= commit_lsn;
+	PERFORM kafka.relay_warn(pipeline_id, copy, 'value_missing',
+		'its relay was lost after a migration, and may not have fetched some rows', '{}')
+	FROM kafka.relay_heir JOIN kafka.pipeline USING (pipeline_id), unnest(copies) copy
+	WHERE sent_lsn > commit_lsn AND relation ? 'lacks_values';
+	RETURN (SELECT coalesce(min(sent_lsn), 'FFFFFFFF/FFFFFFFF') FROM kafka.relay_heir WHERE sent_lsn > commit_lsn);
+END $$;
+COMMENT ON FUNCTION kafka.relay_warn_of_backlog(jsonb, pg_lsn) IS 'internal: warns of old changes that are left out';
 
 -- End of the generated part
 

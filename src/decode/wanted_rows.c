@@ -13,6 +13,7 @@
 #include "utils/memutils.h"
 #include "utils/resowner.h"
 
+#include "decode/copies.h"
 #include "decode/wanted_rows.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
@@ -25,6 +26,7 @@ typedef struct Batch
 	Oid			relid;			/* the hash key has this field and the next */
 	TkSupplyKey key;
 	StringInfoData keys;		/* each ends with a NUL */
+	bool		is_in_slot;		/* see tk_want_rows() */
 } Batch;
 
 static MemoryContext context = NULL;
@@ -83,6 +85,10 @@ open_batch(const Batch *wanted)
 	if (!found)
 		initStringInfo(&batch->keys);
 	MemoryContextSwitchTo(caller);
+
+	/* A successor would not want a row for the sake of a snapshot that has ended since. */
+	batch->is_in_slot = (!found || batch->is_in_slot) && tk_pipeline->relayed != NULL &&
+		tk_pipeline->relayed->confirms && !tk_copies_has(batch->relid);
 	return batch;
 }
 
@@ -110,7 +116,7 @@ store_batch(Batch *batch)
 
 		for (; key < end && list_length(keys) < TK_WANTED_BATCH; key += strlen(key) + 1)
 			keys = lappend(keys, key);
-		tk_want_rows(tk_pipeline->definition->pipeline_id, batch->relid, &batch->key, keys);
+		tk_want_rows(tk_pipeline->definition->pipeline_id, batch->relid, &batch->key, keys, batch->is_in_slot);
 	}
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(step);

@@ -6,6 +6,10 @@
  * A position of the source may be confirmed after two rounds of checkpoints.  After the first round the pipelines have
  * stored the warnings and wanted keys of its changes, so the notes have these.  After the second one Kafka also has the
  * rows that were supplied before the notes were made.
+ *
+ * The notes name no key, so a successor would have to read each table that has wanted keys.  The first round therefore
+ * lasts until its keys are served, and a successor finds those that are still wanted in the slot.  Only the tables
+ * whose keys take too long get a note.
  */
 #include "postgres.h"
 
@@ -29,6 +33,13 @@
 /* The state says after this time why the slot doesn't move. */
 #define LATE_MS (TK_PAUSE(10000) + 3 * TK_HEARTBEAT_MS)
 
+/* The slot waits so long for wanted keys. */
+#define WANTED_MS TK_PAUSE(120000)
+
+#define FIND_AWAITED_KEYS \
+	"SELECT FROM kafka.relay_wanted, kafka.relay WHERE is_in_slot AND noted_at > wanted_passed " \
+	"AND noted_at <= $1::pg_lsn LIMIT 1"
+
 #define FIND_LATE_PIPELINE \
 	"SELECT name FROM kafka.pipeline p WHERE NOT dropping AND NOT EXISTS (SELECT FROM kafka.checkpoint c " \
 	"WHERE c.pipeline_id = p.pipeline_id AND state = 'committed' AND end_lsn >= $1::pg_lsn) ORDER BY 1"
@@ -45,8 +56,12 @@ static int64 due_us;
 static TkAppliedPosition in_round[2];
 static int64 late_us;
 
-/* kafka.relay.relies_on_disk, which a catalog before version 1.7 lacks */
-static bool can_store_reliance;
+/* The keys of the first round were noted up to here.  Invalid: a pipeline may still note some. */
+static XLogRecPtr keys_until;
+static int64 keys_due_us;
+
+/* A catalog before version 1.7 lacks the columns relies_on_disk and wanted_passed of kafka.relay. */
+static bool has_slot_columns;
 static bool stored_reliance;
 
 void
@@ -55,7 +70,7 @@ tk_begin_handover(void)
 	TkTextRows	stored = tk_relay_query("SELECT (to_jsonb(r) -> 'relies_on_disk')::boolean FROM kafka.relay r",
 										TK_NO_ARGS);
 
-	can_store_reliance = tk_text_at(stored, 0, 0) != NULL;
+	has_slot_columns = tk_text_at(stored, 0, 0) != NULL;
 	stored_reliance = tk_bool_at(stored, 0, 0);
 	if (stored_reliance)
 		TK_SET_RELAY_STATE(relies_on_disk, true);
@@ -71,7 +86,7 @@ tk_begin_handover(void)
 static void
 store_reliance(const TkRelay *relay, bool relies_on_disk)
 {
-	if (can_store_reliance)
+	if (has_slot_columns)
 		(void) tk_relay_query("UPDATE kafka.relay SET relies_on_disk = $1::boolean",
 							  TK_ARGS(relies_on_disk ? "true" : "false"));
 	tk_relay_commit();
@@ -107,6 +122,27 @@ write_notes(void *arg)
 	return true;
 }
 
+/* The pipelines have passed the first round's position.  Must that round go on for the keys that they want? */
+static bool
+awaits_keys(void)
+{
+	const char *until;
+
+	if (XLogRecPtrIsInvalid(keys_until))
+	{
+		keys_until = tk_wal_end();
+		keys_due_us = tk_deadline_in(WANTED_MS);
+	}
+	until = psprintf(TK_LSN, LSN_FORMAT_ARGS(keys_until));
+	if (!has_slot_columns || tk_relay_query(FIND_AWAITED_KEYS, TK_ARGS(until)).nrows == 0)
+		return false;
+	if (tk_now_us() < keys_due_us)
+		return true;
+	(void) tk_relay_query("UPDATE kafka.relay SET wanted_passed = $1::pg_lsn", TK_ARGS(until));
+	tk_relay_commit();
+	return false;
+}
+
 /* The pipelines are looked at first, so that the notes are newer than their checkpoints. */
 static void
 pass_round(const TkRelay *relay, bool relies_on_disk)
@@ -115,6 +151,7 @@ pass_round(const TkRelay *relay, bool relies_on_disk)
 	int64		cpu_us = tk_cpu_us();
 	const char *late = !relay->confirms_kafka ? NULL :
 	tk_text_at(tk_relay_query(FIND_LATE_PIPELINE, TK_ARGS(psprintf(TK_LSN, LSN_FORMAT_ARGS(in_round[0].own)))), 0, 0);
+	bool		goes_on = relay->confirms_kafka && late == NULL && awaits_keys();
 	const ErrorData *error = tk_try_subtransaction(write_notes, (void *) relay);
 
 	due_us = tk_now_us() + Max(NOTES_SHARE * (tk_cpu_us() - cpu_us), NOTES_MS * 1000);
@@ -127,6 +164,9 @@ pass_round(const TkRelay *relay, bool relies_on_disk)
 		if (!relay->confirms_kafka)
 			return;
 		TK_SET_RELAY_STATE(in_kafka, in_round[1]);
+		if (goes_on)
+			return;
+		keys_until = InvalidXLogRecPtr;
 		in_round[1] = in_round[0];
 		in_round[0].at_source = tk_parse_lsn(find_applied(relay));
 		in_round[0].own = tk_wal_end();

@@ -136,6 +136,7 @@ COMMENT ON FUNCTION kafka.relay_fits_backlog(jsonb) IS 'internal: whether old ch
 
 -- A change of the transaction that commits at "commit_lsn" is left out.  Warns the heirs that lack this transaction,
 -- and returns from where on a further heir would lack one.  A dropped table may have had a successor or a parent.
+-- "lacks_values" marks an UPDATE without its TOASTed values, which a lost pipeline may have sent and still wanted.
 CREATE FUNCTION kafka.relay_warn_of_backlog(relation jsonb, commit_lsn pg_lsn) RETURNS pg_lsn
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -154,6 +155,10 @@ BEGIN
 	PERFORM kafka.relay_warn(pipeline_id, copy, 'skipped',
 		'a new relay has left out changes from before a migration of ' || qualified, '{}')
 	FROM kafka.relay_heir JOIN kafka.pipeline USING (pipeline_id), unnest(copies) copy WHERE sent_lsn <= commit_lsn;
+	PERFORM kafka.relay_warn(pipeline_id, copy, 'value_missing',
+		'its relay was lost after a migration, and may not have fetched some rows', '{}')
+	FROM kafka.relay_heir JOIN kafka.pipeline USING (pipeline_id), unnest(copies) copy
+	WHERE sent_lsn > commit_lsn AND relation ? 'lacks_values';
 	RETURN (SELECT coalesce(min(sent_lsn), 'FFFFFFFF/FFFFFFFF') FROM kafka.relay_heir WHERE sent_lsn > commit_lsn);
 END $$;
 COMMENT ON FUNCTION kafka.relay_warn_of_backlog(jsonb, pg_lsn) IS 'internal: warns of old changes that are left out';

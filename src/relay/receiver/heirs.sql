@@ -215,12 +215,16 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_inherit_topics(integer) IS 'internal: gives a pipeline the lost one''s rows on topics';
 
 -- Returns what a pipeline owes for each copy that it sends.  "note" is null unless the lost pipeline has sent the copy.
+-- A new file is no migration if it has the old values, and if the slot has each TRUNCATE.
 CREATE FUNCTION kafka.relay_list_debts(p kafka.pipeline, OUT copy regclass, OUT root regclass, OUT note jsonb,
 	OUT is_outbox boolean, OUT is_leaf boolean, OUT owes_rows boolean, OUT has_migrated boolean)
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT copy, root, note, o.options ->> 'route' = 'outbox' IS TRUE, is_leaf,
 		is_leaf AND coalesce(note ? 'unfinished', p.options ->> 'snapshot' = 'initial', false),
-		note ->> 'shape' <> kafka.relay_digest_shape(t.description, note -> 'last_column')
+		note ->> 'shape' <> kafka.relay_digest_shape(t.description || CASE
+				WHEN kafka.relay_keeps_values(note -> 'storage', t.description)
+					AND note #> '{storage, stamps, publication}' = t.description #> '{stamps, publication}'
+				THEN jsonb_build_object('file', note #> '{storage, file}') ELSE '{}' END, note -> 'last_column')
 			OR EXISTS (SELECT FROM jsonb_path_query(t.description, '$.columns.type.oid') type WHERE type = ANY (ARRAY(
 				SELECT n.note -> 'oid'
 				FROM kafka.relay_lost_note n JOIN kafka.relay_type y ON y.source_oid = (n.note ->> 'oid')::oid

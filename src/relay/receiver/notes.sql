@@ -80,6 +80,27 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_list_supplied(integer) IS 'internal: the supplied snapshots that Kafka has whole';
 
+-- Lists the copies with wanted keys that a successor might not find in the slot.
+CREATE FUNCTION kafka.relay_list_passed_wanted(id integer) RETURNS SETOF regclass
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT DISTINCT "table" FROM kafka.relay_wanted, kafka.relay
+	WHERE pipeline_id = $1
+		AND (is_in_slot AND noted_at > wanted_passed AND confirm = 'kafka' AND NOT relies_on_disk) IS NOT TRUE
+	ORDER BY 1
+$$;
+COMMENT ON FUNCTION kafka.relay_list_passed_wanted(integer) IS 'internal: the wanted rows that a loss would cost';
+
+-- Returns the parts of a description that kafka.relay_keeps_values() needs of the earlier one, but no value.
+CREATE FUNCTION kafka.relay_note_file(d jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_build_object('file', d -> 'file', 'toast', d -> 'toast', 'last_column', d -> 'last_column',
+		'stamps', (d -> 'stamps') - '{keys, old_file, cleared}'::text[], 'columns', ARRAY(
+			SELECT jsonb_build_object('number', c -> 'number', 'missing', true)
+			FROM jsonb_array_elements(d -> 'columns') c WHERE c ? 'missing'))
+	WHERE d ? 'stamps'
+$$;
+COMMENT ON FUNCTION kafka.relay_note_file(jsonb) IS 'internal: what tells a VACUUM FULL from a rewrite';
+
 CREATE FUNCTION kafka.relay_note_copies(p kafka.pipeline) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'copy', 'oid', t.source_oid::bigint, 'name', copy::text,
@@ -94,7 +115,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		'doubted', nullif((t.doubt IS NOT NULL AND t.doubt_kind > 'refill'
 				AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')))
 			OR copy IN (SELECT "table" FROM kafka.relay_comparison WHERE pipeline_id = p.pipeline_id), false),
-		'wanted', nullif(copy IN (SELECT "table" FROM kafka.relay_wanted WHERE pipeline_id = p.pipeline_id), false),
+		'wanted', nullif(copy IN (SELECT kafka.relay_list_passed_wanted(p.pipeline_id)), false),
+		'storage', CASE WHEN root IS NOT NULL THEN kafka.relay_note_file(t.description) END,
 		'membership', t.description -> 'membership', 'old_rows', nullif(kafka.relay_needs_old_rows(t), false),
 		'warnings', w.kinds))
 	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table t ON t."table" = copy
@@ -152,7 +174,7 @@ BEGIN
 		(SELECT (heartbeat -> 'proven', confirm, store) FROM kafka.relay),
 		ARRAY(SELECT (pipeline_id, kafka.relay_list_supplied(pipeline_id)) FROM kafka.pipeline ORDER BY 1),
 		ARRAY(SELECT (pipeline_id, started, prefix, pool_size) FROM kafka.pipeline_state ORDER BY 1),
-		ARRAY(SELECT DISTINCT (pipeline_id, "table") FROM kafka.relay_wanted ORDER BY 1),
+		ARRAY(SELECT (pipeline_id, kafka.relay_list_passed_wanted(pipeline_id)) FROM kafka.pipeline ORDER BY 1),
 		(SELECT sum(hashtextextended(xmin::text, 0)) FROM (
 			SELECT xmin FROM kafka.pipeline UNION ALL SELECT xmin FROM kafka.pipeline_table
 			UNION ALL SELECT xmin FROM kafka.relay_table UNION ALL SELECT xmin FROM kafka.relay_type

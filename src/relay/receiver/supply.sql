@@ -148,7 +148,8 @@ BEGIN
 		DELETE FROM kafka.relay_wanted w
 		WHERE outcome ? 'taken' AND (pipeline_id, "table") = (pipeline, copy)
 			AND (SELECT outcome -> 'taken') ? concat(w.ctid, w.xmin)
-		RETURNING noted_at, key, keys[((SELECT outcome -> 'taken') ->> concat(w.ctid, w.xmin))::integer + 1:])
+		RETURNING noted_at, key, keys[((SELECT outcome -> 'taken') ->> concat(w.ctid, w.xmin))::integer + 1:],
+			is_in_slot)
 	INSERT INTO kafka.relay_wanted SELECT pipeline, copy, * FROM served WHERE keys <> '{}';
 	UPDATE kafka.relay_table SET failure = NULL, retry_at = NULL WHERE "table" = copy AND retry_at IS NOT NULL;
 	PERFORM kafka.relay_review(copy) WHERE FOUND;

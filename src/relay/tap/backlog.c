@@ -48,21 +48,41 @@ has_fitting_values(Change change)
 	return error == NULL;
 }
 
+static bool
+leaves_values_alone(StringInfoData update)
+{
+	LogicalRepTupleData old;
+	LogicalRepTupleData new;
+	bool		has_old;
+
+	(void) logicalrep_read_update(&update, &has_old, &old, &new);
+	for (int i = 0; i < new.ncols; i++)
+	{
+		if (new.colstatus[i] == LOGICALREP_COLUMN_UNCHANGED && !(has_old && old.colstatus[i] == LOGICALREP_COLUMN_TEXT))
+			return true;
+	}
+	return false;
+}
+
 bool
 tk_admit_from_backlog(TkStreamedTable *table, char kind, StringInfoData body)
 {
 	Change		change = {table, kind, body};
 	TkTextRows	next;
+	bool		lacks_values;
 
 	tk_join_transaction();
 	if (table->fits_backlog && (kind == LOGICAL_REP_MSG_INSERT || !table->inserts_only) && !table->is_ignored &&
 		has_fitting_values(change))
 		return true;
-	if (tk_streamed_commit < table->warned_until)
+	lacks_values = kind == LOGICAL_REP_MSG_UPDATE && !table->has_warned_of_values && leaves_values_alone(body);
+	if (tk_streamed_commit < table->warned_until && !lacks_values)
 		return false;
-	next = tk_relay_query("SELECT kafka.relay_warn_of_backlog($1::jsonb, $2::pg_lsn)",
+	next = tk_relay_query("SELECT kafka.relay_warn_of_backlog($1::jsonb || $3::jsonb, $2::pg_lsn)",
 						  TK_ARGS(tk_relation_as_json(table->relation, NULL),
-								  psprintf(TK_LSN, LSN_FORMAT_ARGS(tk_streamed_commit))));
+								  psprintf(TK_LSN, LSN_FORMAT_ARGS(tk_streamed_commit)),
+								  lacks_values ? "{\"lacks_values\": true}" : "{}"));
+	table->has_warned_of_values |= lacks_values;
 	table->warned_until = tk_parse_lsn(tk_text_at(next, 0, 0));
 	return false;
 }

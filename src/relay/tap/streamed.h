@@ -36,6 +36,7 @@ typedef struct TkStreamedTable
 	/* For backlog.c */
 	bool		fits_backlog;	/* the Relation message fits today's description */
 	XLogRecPtr	warned_until;	/* leaving out a change from before this position needs no further warning */
+	bool		has_warned_of_values;	/* nor does an UPDATE without its TOASTed values */
 
 	/* For fit.c */
 	TransactionId ranges_in;	/* the source's transaction in which the next field was read */

@@ -202,7 +202,7 @@ tk_print_supply_key(Relation copy, const TkSupplyKey *key, HeapTuple row)
 }
 
 void
-tk_want_rows(int32 pipeline_id, Oid relid, const TkSupplyKey *key, const List *keys)
+tk_want_rows(int32 pipeline_id, Oid relid, const TkSupplyKey *key, const List *keys, bool is_in_slot)
 {
 	Datum	   *texts = palloc(list_length(keys) * sizeof(Datum));
 	Datum		columns[INDEX_MAX_KEYS];
@@ -214,6 +214,7 @@ tk_want_rows(int32 pipeline_id, Oid relid, const TkSupplyKey *key, const List *k
 		texts[foreach_current_index(lc)] = CStringGetTextDatum(lfirst(lc));
 	tk_insert_row("relay_wanted",
 				  TK_CELLS(TK_OF_PIPELINE(pipeline_id), OF_TABLE(relid), TK_CELL("noted_at", LSNGetDatum(tk_wal_end())),
+						   TK_CELL("is_in_slot", BoolGetDatum(is_in_slot)),
 						   TK_CELL("key", PointerGetDatum(construct_array(columns, key->n, INT2OID, sizeof(int16), true,
 																		  TYPALIGN_SHORT))),
 						   TK_CELL("keys", PointerGetDatum(construct_array(texts, list_length(keys), TEXTOID, -1, false,

@@ -72,7 +72,8 @@ extern char *tk_print_supply_key(Relation copy, const TkSupplyKey *key, HeapTupl
 /*
  * Has the rows with these keys (char *) sent as "r" once this transaction has committed.  Each row comes as it is at
  * its place in the stream, and is left out with a warning if it can't be sent.  tk_await_snapshots() waits for them.
+ * is_in_slot: a successor of the relay would want the same rows because of changes in the source's slot.
  */
-extern void tk_want_rows(int32 pipeline_id, Oid relid, const TkSupplyKey *key, const List *keys);
+extern void tk_want_rows(int32 pipeline_id, Oid relid, const TkSupplyKey *key, const List *keys, bool is_in_slot);
 
 #endif							/* TK_SERVER_CATALOG_SUPPLIED_H */

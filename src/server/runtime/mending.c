@@ -390,7 +390,7 @@ store_wanted_keys(int32 pipeline_id, const MendHeader *header)
 
 		for (; list_length(keys) < Min(left, TK_WANTED_BATCH); key += strlen(key) + 1)
 			keys = lappend(keys, key);
-		tk_want_rows(pipeline_id, header->table, &header->wanted_by, keys);
+		tk_want_rows(pipeline_id, header->table, &header->wanted_by, keys, false);
 	}
 	tk_transaction_commit();
 	MemoryContextSwitchTo(caller);

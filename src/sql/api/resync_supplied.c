@@ -146,7 +146,7 @@ send_matches(const TkDefinition *d, Search *search)
 		List	   *batch = list_truncate(list_copy_tail(search->matches, i), TK_WANTED_BATCH);
 
 		PushActiveSnapshot(GetTransactionSnapshot());
-		tk_want_rows(d->pipeline_id, search->scan.leaf, &search->scan.key, batch);
+		tk_want_rows(d->pipeline_id, search->scan.leaf, &search->scan.key, batch, false);
 		PopActiveSnapshot();
 		list_free(batch);
 	}
