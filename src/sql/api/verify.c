@@ -28,6 +28,7 @@
 #include "server/runtime/process.h"
 #include "server/runtime/subscriptions.h"
 #include "server/runtime/verification.h"
+#include "server/table/leaves.h"
 #include "server/table/sending.h"
 #include "sql/api/functions.h"
 #include "sql/auto_join/wanted.h"
@@ -181,21 +182,41 @@ add_unsent_tables(char *details, const List *unsent)
 	return text.data;
 }
 
+/* A snapshot needs no verdict, but it would wait like a repair while a relay can't read the table. */
+static const char *
+propose_without_verdict(const TkDefinition *d, Oid table)
+{
+	List	   *leaves = tk_sent_leaves_of(d, table);
+	const char *hint;
+	ListCell   *lc;
+
+	foreach(lc, leaves)
+	{
+		if (tk_find_copy_obstacle(lfirst_oid(lc), &hint) != NULL)
+			return psprintf("%s Then repeat the call.", hint);
+	}
+	if (tk_has_doubted_copy(leaves))
+		return "The view kafka.relay_tables says what the table waits for. Repeat the call when the table is streaming.";
+	return tk_add_storing(d, table, psprintf("SELECT kafka.resync(%s, %s) sends all its rows again, but deletes no keys.",
+											 quote_literal_cstr(d->name), quote_literal_cstr(tk_qualified_name(table))));
+}
+
+/* If the source has refused a read, the reason ends with a sentence that is its remedy. */
 static void
 refuse_repair(const TkVerifyRequest *request, const char *pipeline, const char *reason)
 {
 	const TkDefinition *d = tk_require_definition(pipeline);
-	const char *hint = psprintf("SELECT kafka.resync(%s, %s) sends all its rows again, but deletes no keys.",
-								quote_literal_cstr(pipeline), quote_literal_cstr(tk_qualified_name(request->table)));
+	const char *remedy = tk_has_relay() ? strstr(reason, ". ") : NULL;
+	const char *hint;
 	Privileged	saved;
 
 	tk_begin_privileged(&saved);
-	hint = tk_add_storing(d, request->table, hint);
+	hint = remedy != NULL ? psprintf("%s. Then repeat the call.", remedy + 2) : propose_without_verdict(d, request->table);
 	tk_end_privileged(&saved);
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("cannot repair the topic of table %s", tk_qualified_name(request->table)),
-			 errdetail("There is no verdict: %s.", reason),
+			 errdetail("There is no verdict: %.*s.", remedy != NULL ? (int) (remedy - reason) : INT_MAX, reason),
 			 errhint("%s", hint)));
 }
 

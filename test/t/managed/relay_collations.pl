@@ -96,16 +96,16 @@ create_pipeline($relay, 'co', options => { include => 'public\..*', %options });
 catch_up($relay);
 
 # A collation has another version.
-my $hint = qr/REINDEX DATABASE CONCURRENTLY shop, and then ALTER COLLATION public.os REFRESH VERSION\.$/m;
+my $hint = qr/REINDEX DATABASE CONCURRENTLY shop, and then ALTER COLLATION public.os REFRESH VERSION\.( Then repeat the call\.)?$/m;
 my $find_key = q(SELECT kafka_relay_co.find_range_key('passing'::regclass, '%s'));
 my $key      = at_source(sprintf $find_key, '[]');
 my $old_key  = at_source("SELECT '$key'::jsonb #- '{0, version}'");
 update_library('en', q('1'));
 isnt(at_source(sprintf $find_key, $key), $key, 'a cursor ends when another version is recorded for its collation');
 is(at_source(sprintf $find_key, $old_key), $old_key, 'a cursor of 1.6, which has no version, goes on');
-like(try_repair($_), qr/no verdict: .*collation public.os has changed.*$hint/,
+like(try_repair($_), qr/no verdict: .*collation public.os has changed.*\nHINT: .*$hint/,
 	"$_ has no verdict while a collation of its key has another version") foreach qw(passing nested);
-like(try_repair('stored'), qr/no verdict/, 'a stored table has no verdict then');
+like(try_repair('stored'), qr/no verdict.*\nHINT: (?!.*resync)/, 'a stored table has no verdict then');
 is(verify($relay, 'co', 'plain'), "equal: $rows matching", 'a table with another collation has its verdict');
 at_source(q(INSERT INTO stored VALUES (0, 'new', 0); UPDATE passing SET n = -n WHERE n <= 40));
 like(await_refusal('passing'), $hint, 'wanted rows wait for REINDEX and REFRESH');
@@ -125,7 +125,7 @@ is(verify($relay, 'co', 'plain'), "equal: $rows matching", "after the hint the d
 
 # The order has changed, and the version is unknown.
 update_library('en-u-ka-shifted', 'NULL');
-like(try_repair('passing'), qr/no verdict: .*skips rows.*REINDEX TABLE/,
+like(try_repair('passing'), qr/no verdict: .*skips rows.*\nHINT: .*REINDEX TABLE/,
 	'rows that come in a wrong order give no verdict');
 like(try_repair('stored'), qr/no verdict/, 'a wrong order ends a comparison of a copy');
 is(query($relay, 'SELECT count(*) FROM stored'), $rows + 1, 'the copy keeps its rows beside a wrong order');
