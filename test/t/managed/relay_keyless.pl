@@ -69,7 +69,7 @@ query($source, "ALTER TABLE $_ REPLICA IDENTITY FULL")
   foreach qw(k_plain k_text k_json k_wide k_deferred k_parts k_part k_late twins);
 create_relay($relay, 'rk', $source);
 create_pipeline($relay, 'rk',
-	options => { include => 'public.(twins|links)', topic_partitions => 1, snapshot => 'none' });
+	options => { include => 'public.(twins|pairs|links)', topic_partitions => 1, snapshot => 'none' });
 
 reads_few(
 	1400,
@@ -130,13 +130,22 @@ query($source, 'UPDATE twins SET n = n + 10');
 has_copies($relay, $source, 'a copy that lacks the rows is mended', 'twins');
 is(scalar(grep { /^null u .*"n":"1\d[.0]*"\}$/ } list_changes('rk.public.twins')), 4, '... and each change is sent');
 
-query($source, 'CREATE TABLE links (a int NOT NULL, b int NOT NULL, UNIQUE (a, b)); INSERT INTO links VALUES (1, 1)');
+# A unique index can be the replica identity, and so the key, only if its columns are NOT NULL.
+foreach my $case ([ 'pairs', 'NOT NULL', ('{"a":1,"b":1}') x 2 ], [ 'links', 'NULL', 'null' ])
+{
+	my ($table, $nullness, $key, @tombstone) = @$case;
+
+	query($source, "CREATE TABLE $table (a int NOT NULL, b int $nullness, UNIQUE (a, b));
+		INSERT INTO $table VALUES (1, 1)");
+	my $hint = wait_until { query($relay, qq(SELECT hint FROM kafka.warnings WHERE "table"::text = '$table'
+		AND kind = 'not_sent')) } 'the warning of a new table without a key';
+	query($source, $hint =~ /(ALTER TABLE .*) at the source/ ? $1 : die "no statement for the source in: $hint");
+	query($source, "DELETE FROM $table");
+	catch_up($relay);
+	is_deeply([ list_changes("rk.public.$table") ], [ qq($key d {"a":1,"b":1} null), @tombstone ],
+		"the hint of $table loses no delete");
+}
 my $warnings = q(SELECT hint FROM kafka.warnings WHERE "table"::text = 'links' AND kind = );
-my $hint     = wait_until { query($relay, "$warnings 'not_sent'") } 'the warning of a new table without a key';
-query($source, $hint =~ /(ALTER TABLE .*) at the source/ ? $1 : die "no statement for the source in: $hint");
-query($source, 'DELETE FROM links');
-catch_up($relay);
-is_deeply([ list_changes('rk.public.links') ], ['null d {"a":1,"b":1} null'], "a new table's hint loses no delete");
 query($relay, q(SELECT kafka.set_table('rk', 'links', '{"key": ["a", "b"]}')));
 follow_warning_hint($relay, 'links', 'key_not_unique', [qr/dismiss/]);
 is(query($relay, "$warnings 'key_not_unique'"), '', 'the hint for a key creates no index on the copy');
