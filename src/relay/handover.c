@@ -174,7 +174,7 @@ pass_round(const TkRelay *relay, bool relies_on_disk)
 	else if (began_us > late_us && error != NULL)
 		tk_show_held_slot(psprintf("it can't keep its notes for a successor at the source: %s", error->message),
 						  error->hint != NULL ? error->hint : "The relay tries again by itself.");
-	else if (began_us > late_us && relies_on_disk)
+	else if (late != NULL && relies_on_disk)
 		tk_show_held_slot(psprintf("pipeline \"%s\" is behind", late),
 						  "The view kafka.pipelines says what that pipeline waits for.");
 	else if (began_us > late_us)
