@@ -151,7 +151,7 @@ follow_changes(const Changes *changes, const TkSurvey *first, const TkSurvey *la
 		Oid			relid = lfirst_oid(lc);
 
 		if (is_spared_while_detaching(relid))
-			(void) tk_end_snapshot(d, tk_load_snapshot(d, relid), TK_ON_BORN, tk_published_by(d, relid));
+			(void) tk_end_snapshot(d, tk_load_snapshot(d, relid), TK_ON_SPARE, tk_published_by(d, relid));
 		else
 			tk_request_noticed(d, relid, TK_REPEAT_AWAY);
 	}

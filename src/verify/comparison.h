@@ -74,6 +74,15 @@ typedef struct TkFindings
 	bool		needs_whole_pass;	/* their keys don't suffice for the next round */
 } TkFindings;
 
+/* What explains a difference in a silent comparison.  See excuses.c. */
+typedef struct TkExcuses
+{
+	bool		has_no_snapshot;	/* the topic was not meant to have all old rows */
+	bool		may_be_compacted;
+	bool		allows_placeholders;
+	int64		truncated_ms;	/* the time of a TRUNCATE that was not sent; 0: there is none */
+} TkExcuses;
+
 /* What tenants.c knows of a topic whose keys have tags.  Tags are given as digests, like TkKeyDigest.tag. */
 typedef struct TkTenants
 {
@@ -129,6 +138,7 @@ typedef struct TkComparison
 	Datum		seen_warnings;
 	List	   *seen_kept_keys; /* its rows in kafka.kept_keys at that time */
 	bool		loses_values;	/* consumers may lack the value that a placeholder stands for */
+	TkExcuses	excuses;
 
 	/* The topic */
 	bool		lacks_topic;	/* there is no verdict because the topic doesn't exist */

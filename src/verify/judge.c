@@ -14,7 +14,7 @@
  *
  * Retention removes the oldest records of a partition, so the remaining records of a key are still its latest.  But
  * nothing can be said of a row without any record, or of a TOASTed value for which only placeholders remain.  Such rows
- * count as expired.
+ * count as expired.  In a silent comparison they are either excused (excuses.c), or count as missing or different.
  *
  * After a new primary key, a consumer may apply the delete of a former key to a live row: it may take {"id":1} for the
  * row (region, id) = ('eu', 1).  So such a delete "voids" the older records of all rows, which then count as missing.
@@ -31,6 +31,7 @@
 #include "server/pg_compat.h"
 #include "verify/earlier_keys.h"
 #include "verify/examples.h"
+#include "verify/excuses.h"
 #include "verify/judge.h"
 #include "verify/reading.h"
 #include "verify/rows.h"
@@ -373,7 +374,7 @@ classify_key(const TkComparison *c, const Key *key, const TkItem *record)
 {
 	if (!key->is_suspect)
 		return TK_FOUND_UNSETTLED;
-	if (c->lost_records && key->row.is_set && !key->was_voided &&
+	if (c->lost_records && key->row.is_set && !key->was_voided && !tk_is_silent(c->request) &&
 		(!key->newest.is_set || key->newest_match == MATCH_BUT_PLACEHOLDERS))
 		return TK_FOUND_EXPIRED;
 	if (key->was_written || c->truncated_in == c->round)
@@ -431,6 +432,8 @@ judge_key(Judging *judging)
 		c->deleted += row == NULL && (key->suspect_flags & TK_ITEM_WAS_STALE) != 0;
 		return;
 	}
+	if (!key->was_voided && tk_is_excused(c, row, key->newest.is_set ? key->newest.item : NULL))
+		return;
 	if (c->sparing != TK_SPARE_NONE && c->round == 1 && !key->newest.is_set && key->nforms == 0)
 	{
 		c->spared++;

@@ -5,6 +5,9 @@
  * The source's catalog doesn't always tell VACUUM FULL from ALTER ... TYPE ... USING with the same type, and only the
  * topic has the old rows.  So the repairer compares the two, also without the option auto_repair.  It sends nothing,
  * and stores no result.  A request stays in kafka.relay_comparison until the transaction that draws the conclusion.
+ * The same comparison checks the user's word that nobody has written to the source while it was upgraded.
+ *
+ * Only a difference that the options don't explain gives a warning (excuses.c).  No outcome settles a warning.
  *
  * Only the requested leaves are read.  But a record doesn't name its leaf, so only a read of all leaves shows a stale
  * key.  If a leaf may have lost keys, a further request names the sent table itself, and stands for all its leaves.
@@ -39,6 +42,7 @@
 
 #define LEAF_OF(request) DatumGetObjectId(tk_get_value(request, "table"))
 #define ATTEMPTS_OF(request) DatumGetInt32(tk_get_value(request, "attempts"))
+#define TRUST_OF(request) ((TkTrust) DatumGetInt32(tk_get_value(request, "trust")))
 
 /* Returns the tables (TkSentTable) as which pipelines send the leaf's rows. */
 static List *
@@ -56,14 +60,14 @@ find_senders(Oid leaf)
 }
 
 static void
-add_request(const TkSentTable *table, Oid relid)
+add_request(const TkSentTable *table, Oid relid, TkTrust trust)
 {
 	tk_insert_row(REQUESTS, TK_CELLS(TK_OF_PIPELINE(table->d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)),
-									 TK_CELL("attempts", Int32GetDatum(0))));
+									 TK_CELL("attempts", Int32GetDatum(0)), TK_CELL("trust", Int32GetDatum(trust))));
 }
 
 void
-tk_request_silent_comparison(Oid relid, bool keeps_keys)
+tk_request_silent_comparison(Oid relid, bool keeps_keys, TkTrust trust)
 {
 	Privileged	saved;
 	ListCell   *lc;
@@ -73,9 +77,9 @@ tk_request_silent_comparison(Oid relid, bool keeps_keys)
 	{
 		const TkSentTable *table = lfirst(lc);
 
-		add_request(table, relid);
+		add_request(table, relid, trust);
 		if (!keeps_keys && table->relid != relid)
-			add_request(table, table->relid);
+			add_request(table, table->relid, trust);
 	}
 	tk_end_section(&saved);
 }
@@ -164,13 +168,28 @@ find_requests(Oid relid)
 	return requests;
 }
 
+TkTrust
+tk_find_silent_trust(Oid relid)
+{
+	TkTrust		trust = TK_TRUST_USER;
+	ListCell   *lc;
+
+	foreach(lc, find_requests(relid))
+	{
+		if (ATTEMPTS_OF(lfirst(lc)) > 0)
+			trust = Min(trust, TRUST_OF(lfirst(lc)));
+	}
+	return trust;
+}
+
 /* Ends the requests from before the comparison.  what: NULL if the topic is right. */
 static void
 conclude(Oid relid, TkWarningKind kind, const char *what)
 {
 	TkWarning	warning = {.kind = kind,.table = relid};
 	bool		has_stale_keys = kind == TK_WARNING_SKIPPED;
-	bool		resyncs = tk_pipeline->options->resync_after_rewrite;
+	bool		has_new_file = tk_find_silent_trust(relid) != TK_TRUST_USER;
+	bool		resyncs = has_new_file && tk_pipeline->options->resync_after_rewrite;
 	List	   *leaves = NIL;
 	ListCell   *lc;
 
@@ -184,8 +203,9 @@ conclude(Oid relid, TkWarningKind kind, const char *what)
 		return;
 	warning.loses_no_rows = true;
 	warning.members = has_stale_keys ? NIL : leaves;
-	warning.reason = psprintf("table %s has got a new file at the source, and its topic %s", tk_qualified_name(relid),
-							  what);
+	warning.reason = psprintf("table %s %s, and its topic %s", tk_qualified_name(relid),
+							  has_new_file ? "has got a new file at the source" :
+							  "may have been changed while the relay was released", what);
 	if (resyncs)
 		tk_request_later(tk_pipeline->definition, leaves, TK_REQUEST_COPY, TK_REPEAT_REWRITE);
 	if (has_stale_keys || !resyncs)
@@ -235,24 +255,25 @@ tk_choose_silent_leaves(const TkComparison *c)
 	return list_member_oid(leaves, c->relid) ? NIL : tk_make_oid_set(leaves);
 }
 
-/* Rows that the pipeline was not to send, and keys that were meant to stay, say nothing about the new file. */
+/*
+ * Keys that were meant to stay say nothing about the new file.  If a table can never be compared, as one without a key,
+ * the user's word counts.
+ */
 void
 tk_end_silent_comparison(const TkComparison *c)
 {
 	const int64 *keys = c->found.keys;
-	bool		lacks_rows = keys[TK_FOUND_DIFFERENT] > 0 ||
-	(keys[TK_FOUND_MISSING] > 0 && tk_pipeline->options->snapshot);
+	bool		lacks_rows = keys[TK_FOUND_DIFFERENT] + keys[TK_FOUND_MISSING] > 0;
+	bool		has_new_file = tk_find_silent_trust(c->relid) != TK_TRUST_USER;
 
 	if (c->outdated || is_in_doubt(c->relid))
 		return;
-	if (c->no_verdict != NULL)
+	if (c->no_verdict != NULL && (has_new_file || c->round > 0))
 		conclude(c->relid, TK_WARNING_ROWS_MISSING,
 				 psprintf("may lack rows or values, because it can't be compared: %s", c->no_verdict));
-	else if (keys[TK_FOUND_STALE] > 0 && (c->operations & TK_OP_DELETE) != 0 &&
-			 (lacks_rows || c->seen_kept_keys == NIL))
+	else if (keys[TK_FOUND_STALE] > 0 && (lacks_rows || c->seen_kept_keys == NIL))
 		conclude(c->relid, TK_WARNING_SKIPPED, "lacks deletes, and maybe rows or values");
-	else if (!tk_pipeline->options->resend_history && keys[TK_FOUND_DIFFERENT] > 0 &&
-			 (keys[TK_FOUND_MISSING] == 0 || !tk_pipeline->options->snapshot))
+	else if (has_new_file && !tk_pipeline->options->resend_history && lacks_rows && keys[TK_FOUND_MISSING] == 0)
 		conclude(c->relid, TK_WARNING_REWRITTEN, "lacks values");
 	else
 		conclude(c->relid, TK_WARNING_ROWS_MISSING, lacks_rows ? "lacks rows or values" : NULL);

@@ -40,6 +40,7 @@
 #include "sql/warnings/topic_history.h"
 #include "verify/attempts.h"
 #include "verify/earlier_keys.h"
+#include "verify/excuses.h"
 #include "verify/give_way.h"
 #include "verify/reading.h"
 #include "verify/rows.h"
@@ -328,7 +329,7 @@ check_automatic_repair(const TkComparison *c)
 }
 
 static void
-choose_leaves(TkComparison *c)
+prepare_silent_comparison(TkComparison *c)
 {
 	List	   *leaves;
 
@@ -337,6 +338,7 @@ choose_leaves(TkComparison *c)
 	leaves = tk_choose_silent_leaves(c);
 	MemoryContextSwitchTo(TopTransactionContext);
 	c->chosen_leaves = list_copy(leaves);
+	tk_choose_excuses(c, tk_find_silent_trust(c->relid) == TK_TRUST_NOTHING);
 	SPI_finish();
 	PopActiveSnapshot();
 }
@@ -360,7 +362,7 @@ tk_describe_compared_table(TkComparison *c)
 	if ((members = describe_table(c)) != NIL)
 		note_topic(c);
 	if (members != NIL && tk_is_silent(c->request))
-		choose_leaves(c);
+		prepare_silent_comparison(c);
 	(void) tk_set_supplied_apart(c, filter_members(c, members));
 	PushActiveSnapshot(GetTransactionSnapshot());
 	check_automatic_repair(c);

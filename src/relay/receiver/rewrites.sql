@@ -1,5 +1,5 @@
 -- rewrites.sql
---	  Notes that a copy is in doubt only because its table was rewritten.  ../rewrites.c reads the note.
+--	  Notes what a new file may have changed.  ../rewrites.c and ../supply/unstored_doubts.c read the notes.
 
 -- Returns the field "rewrite" for a table's new description, or {}.  why: the doubt that this description has raised.
 -- "known" is the copy's row from before.  The note holds only for one count of doubts, so any other doubt voids it.
@@ -30,3 +30,18 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_note_rewrite(kafka.relay_table, jsonb, boolean, text) IS
 'internal: the note that a rewrite is the only cause of a doubt';
+
+-- Returns the field "old_toasted" for the new description of a table in doubt, or {}.  The field says that the table
+-- has had the same TOASTed values since its doubt began.  Like "rewrite", it holds only for one count of doubts.
+CREATE FUNCTION kafka.relay_note_old_toasted(known kafka.relay_table, received jsonb) RETURNS jsonb
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN coalesce((
+		SELECT jsonb_build_object('old_toasted', t.doubts) FROM kafka.relay_table t
+		WHERE t."table" = known."table" AND t.doubt IS NOT NULL AND t.doubt_kind = 'new_file'
+			AND (known.doubt IS NULL OR known.description -> 'old_toasted' = to_jsonb(known.doubts))
+			AND (kafka.relay_keeps_values(known.description, received)
+				OR (received -> 'toast' = known.description -> 'toast' AND NOT received ? 'repeatable'))), '{}');
+END $$;
+COMMENT ON FUNCTION kafka.relay_note_old_toasted(kafka.relay_table, jsonb) IS
+'internal: the note that a new file has the old TOASTed values';

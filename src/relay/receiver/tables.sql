@@ -283,7 +283,8 @@ BEGIN
 	END IF;
 	PERFORM kafka.relay_doubt(ARRAY[known."table"], d.why, kafka.relay_difference(d.difference), kind => d.kind)
 	WHERE d.why IS NOT NULL;
-	notes := notes || kafka.relay_note_rewrite(known, received, is_late, d.why);
+	notes := notes || kafka.relay_note_rewrite(known, received, is_late, d.why)
+		|| kafka.relay_note_old_toasted(known, received);
 	PERFORM kafka.relay_store_description(known, received, notes, plan.obstacle, plan.hint);
 	PERFORM kafka.relay_follow_root(known, received) WHERE received ? 'bound' AND NOT is_new;
 	PERFORM kafka.relay_request_first_rows(known."table")

@@ -69,7 +69,7 @@ tk_request_noticed(const TkDefinition *d, Oid relid, TkRepetition repetition)
 			return;
 	}
 	if (tk_is_spared_after_detach(d, tk_load_snapshot(d, relid)))
-		(void) tk_end_snapshot(d, tk_load_snapshot(d, relid), TK_ON_BORN, tk_published_by(d, relid));
+		(void) tk_end_snapshot(d, tk_load_snapshot(d, relid), TK_ON_SPARE, tk_published_by(d, relid));
 	else
 		tk_request_joined(d, relid, repetition);
 }

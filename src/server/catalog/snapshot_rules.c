@@ -36,6 +36,7 @@ static const Transition transitions[TK_SNAPSHOT_EVENTS] = {
 	[TK_ON_FINISH] = {FROM(COPYING), TK_SNAPSHOT_DONE},
 	[TK_ON_CANCEL] = {UNFINISHED, TK_SNAPSHOT_DONE},
 	[TK_ON_BORN] = {FROM(NONE) | FROM(DONE), TK_SNAPSHOT_DONE},
+	[TK_ON_SPARE] = {FROM(NONE) | FROM(DONE), TK_SNAPSHOT_DONE},
 	[TK_ON_UPGRADE] = {KNOWN, SAME},
 	[TK_ON_FORGET] = {KNOWN, TK_SNAPSHOT_NONE}
 };
@@ -115,6 +116,7 @@ tk_apply_snapshot_event(TkSnapshot *snapshot, const TkSnapshotEvent *event)
 		case TK_ON_FINISH:
 		case TK_ON_CANCEL:
 		case TK_ON_BORN:
+		case TK_ON_SPARE:
 		case TK_ON_UPGRADE:
 			bounds->publishers = event->bounds.publishers;
 			break;
@@ -130,7 +132,7 @@ tk_apply_snapshot_event(TkSnapshot *snapshot, const TkSnapshotEvent *event)
 	if (transition->to == SAME)
 		return true;
 	snapshot->state = transition->to;
-	snapshot->cancelled = event->kind == TK_ON_CANCEL;
+	snapshot->cancelled = event->kind == TK_ON_CANCEL || event->kind == TK_ON_SPARE;
 	return true;
 }
 

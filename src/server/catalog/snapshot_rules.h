@@ -84,6 +84,7 @@ typedef enum TkSnapshotEventKind
 	TK_ON_FINISH,				/* Kafka has all of its rows */
 	TK_ON_CANCEL,				/* the user doesn't want the remaining rows */
 	TK_ON_BORN,					/* it had no rows when it was published */
+	TK_ON_SPARE,				/* it was detached, and the user doesn't want its rows again */
 	TK_ON_UPGRADE,				/* pg_upgrade has given it other publishers */
 	TK_ON_FORGET,				/* it has left the pipeline */
 	TK_SNAPSHOT_EVENTS

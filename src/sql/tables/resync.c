@@ -267,7 +267,7 @@ tk_copy_joined(const TkDefinition *d, Oid relid)
 
 	tk_forget_copy(d, relid);
 	foreach(lc, spared)
-		(void) tk_end_snapshot(d, tk_load_snapshot(d, lfirst_oid(lc)), TK_ON_BORN, tk_published_by(d, lfirst_oid(lc)));
+		(void) tk_end_snapshot(d, tk_load_snapshot(d, lfirst_oid(lc)), TK_ON_SPARE, tk_published_by(d, lfirst_oid(lc)));
 	foreach(lc, tk_oids_not_in_set(leaves, tk_make_oid_set(spared)))
 		join_now(d, lfirst_oid(lc), TK_REPEAT_NONE);
 }

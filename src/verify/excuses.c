@@ -1,0 +1,113 @@
+/*
+ * excuses.c
+ *	  The differences between a table and its topic that the options explain, for a silent comparison.
+ *
+ * With auto_repair a false finding sends all rows that the topic lacks.  So each key is checked for an excuse:
+ *
+ *	the key has					it is excused if
+ *	a row, and no record		the table has had no whole snapshot, or the topic has lost its oldest records
+ *	other values than its row	no updates are sent.  Then a reported rewrite gives no warning either (sql/ddl/rules.c)
+ *	a placeholder for a value	the same, or: the pipeline fetches no values, the record with the value was never sent
+ *								or may be gone, and no value may have been cut, lost or rewritten
+ *	a record, and no row		no deletes are sent, or the record is older than a TRUNCATE that was not sent
+ *
+ * Nothing excuses a row whose last record is a delete, is damaged or has a cut value.  A row that was left out as
+ * undeliverable is missing too.  If an UPDATE that isn't sent changes a key, or moves a row across the table's filter,
+ * that looks exactly like a lost INSERT or DELETE, and so counts as one.
+ *
+ * The other options cause no difference, because rows are filtered, masked and encoded as the worker does it, and each
+ * form of a delete is read as one.  An excused key is passed on to no further round.  No warning is settled for it.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_class.h"
+#include "utils/lsyscache.h"
+#include "utils/timestamp.h"
+
+#include "protocol/pipeline.h"
+#include "server/catalog/snapshot_state.h"
+#include "server/catalog/warnings.h"
+#include "server/table/leaves.h"
+#include "sql/warnings/topic_history.h"
+#include "verify/excuses.h"
+
+/* Has a compared leaf had its snapshot cancelled, or been detached while the option resend_history was false? */
+static bool
+has_cancelled_snapshot(const TkComparison *c)
+{
+	const TkDefinition *d = tk_pipeline->definition;
+	List	   *leaves = c->chosen_leaves != NIL ? c->chosen_leaves : tk_sent_leaves_of(d, c->relid);
+	ListCell   *lc;
+
+	foreach(lc, leaves)
+	{
+		if (tk_load_snapshot(d, lfirst_oid(lc))->cancelled)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Returns the time of the latest TRUNCATE that was not sent, like a record's timestamp, or 0.  A record doesn't name
+ * its leaf, so a table with partitions or children gets no such excuse.
+ */
+static int64
+find_unsent_truncate(const TkComparison *c)
+{
+	const TkDefinition *d = tk_pipeline->definition;
+	List	   *warnings = tk_list_warnings(d, "table", c->relid, TK_WARNING_BIT(TK_WARNING_TRUNCATED));
+	TimestampTz latest;
+
+	if (warnings == NIL || !equal(tk_sent_leaves_of(d, c->relid), list_make1_oid(c->relid)))
+		return 0;
+	latest = DatumGetTimestampTz(tk_get_value(linitial(warnings), "latest"));
+	return latest / 1000 + (int64) (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * SECS_PER_DAY * 1000;
+}
+
+/* The pipeline fetches values for a topic that it knows to be compacted (decode/missing.c). */
+void
+tk_choose_excuses(TkComparison *c, bool may_be_rewritten)
+{
+	const TkRow *topic = tk_find_written_topic(tk_pipeline->definition, c->topic);
+	bool		is_compacted = topic != NULL && DatumGetBool(tk_get_value(topic, "compacted"));
+	TkToastMode toast = tk_pipeline->options->toast;
+	TkExcuses  *excuses = &c->excuses;
+
+	excuses->has_no_snapshot = !tk_pipeline->options->snapshot || has_cancelled_snapshot(c);
+	excuses->may_be_compacted = is_compacted || topic == NULL || tk_is_null(topic, "compacted");
+	excuses->allows_placeholders = (toast == TK_TOAST_PLACEHOLDER || (toast == TK_TOAST_DEFAULT && !is_compacted)) &&
+		!may_be_rewritten && (c->warned_kinds & TK_WARNING_BIT(TK_WARNING_VALUE_MISSING)) == 0;
+	excuses->truncated_ms = find_unsent_truncate(c);
+}
+
+static bool
+are_values_excused(const TkComparison *c, const TkItem *row, const TkItem *record)
+{
+	const TkExcuses *excuses = &c->excuses;
+	bool		lacks_earlier = excuses->has_no_snapshot || excuses->may_be_compacted || c->lost_records;
+
+	for (int i = 0; i < record->ncolumns; i++)
+	{
+		uint64		value = record->columns[i];
+
+		if (value == TK_DIGEST_CUT)
+			return false;
+		if (value == row->columns[i] || (c->operations & TK_OP_UPDATE) == 0)
+			continue;
+		if ((value & TK_DIGEST_UNKNOWN) == 0 || !excuses->allows_placeholders || !lacks_earlier)
+			return false;
+	}
+	return true;
+}
+
+bool
+tk_is_excused(const TkComparison *c, const TkItem *row, const TkItem *last)
+{
+	if (!tk_is_silent(c->request))
+		return false;
+	if (row == NULL)
+		return (c->operations & TK_OP_DELETE) == 0 || (last != NULL && last->stamp.timestamp < c->excuses.truncated_ms);
+	if (last == NULL)
+		return c->excuses.has_no_snapshot || c->lost_records;
+	return row->kind == TK_ITEM_ROW && last->kind == TK_ITEM_RECORD && are_values_excused(c, row, last);
+}

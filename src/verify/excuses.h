@@ -1,0 +1,19 @@
+/*
+ * excuses.h
+ *	  The differences between a table and its topic that the options explain, for a silent comparison.
+ */
+#ifndef TK_EXCUSES_H
+#define TK_EXCUSES_H
+
+#include "verify/comparison.h"
+
+/* Sets c->excuses.  The table must have been described.  may_be_rewritten: its TOASTed values may be new ones. */
+extern void tk_choose_excuses(TkComparison *c, bool may_be_rewritten);
+
+/*
+ * Do the options explain why a key doesn't match?  "row" is the key's row, and "last" its newest record or delete.
+ * Either may be NULL.
+ */
+extern bool tk_is_excused(const TkComparison *c, const TkItem *row, const TkItem *last);
+
+#endif							/* TK_EXCUSES_H */
