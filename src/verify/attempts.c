@@ -18,6 +18,7 @@
 #include "protocol/pipeline.h"
 #include "server/failpoint.h"
 #include "verify/attempts.h"
+#include "verify/group.h"
 
 /* The delay after the first failure.  Each further failure makes it four times as long. */
 #define RETRY_FIRST_MS 10000
@@ -26,11 +27,25 @@
 /* Give up on a table after so many attempts that have left differences, or had no verdict. */
 #define FUTILE_MAX 2
 
-/* The attempt under way.  Its list of warnings was freed with the transaction that planned it. */
-static TkRepairPlan attempt;
+typedef struct Attempt
+{
+	TkRepairPlan plan;			/* its list of warnings was freed with the transaction that planned it */
+	TimestampTz newest_warning; /* of those that the attempt covers */
+} Attempt;
 
-/* The time of the newest warning that the attempt covers */
-static TimestampTz newest_warning;
+/* The attempts under way.  A free place has an invalid relid. */
+static Attempt attempts[TK_GROUP_MAX];
+
+static Attempt *
+find_attempt(Oid relid)
+{
+	for (Attempt *attempt = attempts; attempt < attempts + TK_GROUP_MAX; attempt++)
+	{
+		if (attempt->plan.relid == relid)
+			return attempt;
+	}
+	return NULL;
+}
 
 static TimestampTz
 find_retry_time(int failures)
@@ -50,23 +65,23 @@ get_latest(const TkRow *warning)
 
 /* Stores the state of the attempt in these warnings.  Returns false if another transaction has locked one of them. */
 static bool
-mark_warnings(const List *warnings, int failures, TimestampTz retry_at, const char *outcome)
+mark_warnings(const Attempt *attempt, const List *warnings, int failures, TimestampTz retry_at, const char *outcome)
 {
 	TkCell		retry = {"retry_at", TimestampTzGetDatum(retry_at), retry_at == DT_NOEND};
 	bool		all = true;
 	const ListCell *lc;
 
 	foreach(lc, warnings)
-		all &= tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("tried_with", Int64GetDatum(attempt.signature)),
+		all &= tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("tried_with", Int64GetDatum(attempt->plan.signature)),
 												  TK_CELL("failures", Int32GetDatum(failures)), retry,
 												  TK_CELL("auto_repair", CStringGetTextDatum(outcome))));
 	return all;
 }
 
 static TkRepairPlan
-plan_again(void)
+plan_again(const Attempt *attempt)
 {
-	return tk_plan_repair(tk_pipeline->definition->pipeline_id, attempt.relid);
+	return tk_plan_repair(tk_pipeline->definition->pipeline_id, attempt->plan.relid);
 }
 
 /*
@@ -74,18 +89,24 @@ plan_again(void)
  * skipped, so they stay due.  After a failure they are marked too, because the attempt itself may have caused them.
  */
 static void
-end_attempt(int failures, TimestampTz retry_at, const char *outcome)
+end_attempt(Attempt *attempt, int failures, TimestampTz retry_at, const char *outcome)
 {
-	List	   *warnings = OidIsValid(attempt.relid) ? plan_again().warnings : NIL;
+	List	   *warnings = plan_again(attempt).warnings;
 	ListCell   *lc;
 
 	foreach(lc, warnings)
 	{
-		if (failures == 0 && (tk_is_null(lfirst(lc), "tried_with") || get_latest(lfirst(lc)) > newest_warning))
+		if (failures == 0 && (tk_is_null(lfirst(lc), "tried_with") || get_latest(lfirst(lc)) > attempt->newest_warning))
 			warnings = foreach_delete_current(warnings, lc);
 	}
-	(void) mark_warnings(warnings, failures, retry_at, outcome);
-	attempt.relid = InvalidOid;
+	(void) mark_warnings(attempt, warnings, failures, retry_at, outcome);
+	attempt->plan.relid = InvalidOid;
+}
+
+static void
+postpone_attempt(Attempt *attempt)
+{
+	end_attempt(attempt, attempt->plan.failures, find_retry_time(1), "the repair has given way to other work");
 }
 
 /*
@@ -95,53 +116,58 @@ end_attempt(int failures, TimestampTz retry_at, const char *outcome)
 bool
 tk_begin_attempt(const TkRepairPlan *plan)
 {
+	Attempt    *attempt = find_attempt(InvalidOid);
 	int			failures = plan->failures + 1;
 	ListCell   *lc;
 
-	attempt = *plan;
-	newest_warning = DT_NOBEGIN;
+	attempt->plan = *plan;
+	attempt->newest_warning = DT_NOBEGIN;
 	foreach(lc, plan->warnings)
-		newest_warning = Max(newest_warning, get_latest(lfirst(lc)));
+		attempt->newest_warning = Max(attempt->newest_warning, get_latest(lfirst(lc)));
 	if (!plan->compares)
-		(void) mark_warnings(plan->warnings, 0, DT_NOEND, plan->limit);
-	else if (mark_warnings(plan->warnings, failures, find_retry_time(failures), "a repair has begun"))
+		(void) mark_warnings(attempt, plan->warnings, 0, DT_NOEND, plan->limit);
+	else if (mark_warnings(attempt, plan->warnings, failures, find_retry_time(failures), "a repair has begun"))
 		return true;
 	else
-		tk_postpone_attempt();
-	attempt.relid = InvalidOid;
+		postpone_attempt(attempt);
+	attempt->plan.relid = InvalidOid;
 	return false;
 }
 
 void
-tk_check_attempt(void)
+tk_check_attempt(Oid relid)
 {
-	if (plan_again().signature != attempt.signature)
+	const Attempt *attempt = find_attempt(relid);
+
+	if (plan_again(attempt).signature != attempt->plan.signature)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("table %s was changed while it was repaired", tk_qualified_name(attempt.relid))));
+				 errmsg("table %s was changed while it was repaired", tk_qualified_name(relid))));
 }
 
 bool
-tk_may_attempt_resend(void)
+tk_may_attempt_resend(Oid relid)
 {
-	bool		resends = attempt.resends;
+	Attempt    *attempt = find_attempt(relid);
+	bool		resends = attempt->plan.resends;
 
-	attempt.resends = false;
+	attempt->plan.resends = false;
 	return resends;
 }
 
 TkSparing
-tk_get_attempt_sparing(void)
+tk_get_attempt_sparing(Oid relid)
 {
-	return attempt.sparing;
+	return find_attempt(relid)->plan.sparing;
 }
 
 void
 tk_finish_attempt(const TkComparison *c, const char *reason)
 {
+	Attempt    *attempt = find_attempt(c->relid);
 	const int64 *keys = c->found.keys;
-	int			failures = attempt.failures + 1;
-	int64		unmended = tk_count_lacking_rows(c) + (attempt.deletes ? keys[TK_FOUND_STALE] : 0);
+	int			failures = attempt->plan.failures + 1;
+	int64		unmended = tk_count_lacking_rows(c) + (attempt->plan.deletes ? keys[TK_FOUND_STALE] : 0);
 	bool		futile = (c->no_verdict != NULL && !c->resent) || unmended > 0;
 
 	ereport(LOG,
@@ -149,33 +175,39 @@ tk_finish_attempt(const TkComparison *c, const char *reason)
 					", keys deleted: " INT64_FORMAT,
 					tk_pipeline->name, c->resent ? "resent" : c->no_verdict != NULL ? "no verdict for" : "compared",
 					tk_qualified_name(c->relid), c->repaired, c->deleted)));
-	if (!futile && (keys[TK_FOUND_STALE] > 0 || c->resent) && attempt.limit != NULL)
-		reason = attempt.limit;
+	if (!futile && (keys[TK_FOUND_STALE] > 0 || c->resent) && attempt->plan.limit != NULL)
+		reason = attempt->plan.limit;
 	if (reason == NULL)
 		reason = "the repair has not settled this warning";
 
 	if (futile)
-		end_attempt(failures, failures < FUTILE_MAX ? find_retry_time(failures) : DT_NOEND, reason);
+		end_attempt(attempt, failures, failures < FUTILE_MAX ? find_retry_time(failures) : DT_NOEND, reason);
 	else if (keys[TK_FOUND_UNSETTLED] > 0)
-		end_attempt(failures, find_retry_time(failures), reason);
+		end_attempt(attempt, failures, find_retry_time(failures), reason);
 	else
 	{
-		if (attempt.sparing != TK_SPARE_NONE)
-			attempt.signature = attempt.signature_of_options;
-		end_attempt(0, DT_NOEND, reason);
+		if (attempt->plan.sparing != TK_SPARE_NONE)
+			attempt->plan.signature = attempt->plan.signature_of_options;
+		end_attempt(attempt, 0, DT_NOEND, reason);
 	}
 }
 
 void
-tk_postpone_attempt(void)
+tk_postpone_attempts(void)
 {
-	end_attempt(attempt.failures, find_retry_time(1), "the repair has given way to other work");
+	for (Attempt *attempt = attempts; attempt < attempts + TK_GROUP_MAX; attempt++)
+	{
+		if (OidIsValid(attempt->plan.relid))
+			postpone_attempt(attempt);
+	}
 }
 
 void
-tk_fail_attempt(const char *error)
+tk_fail_attempt(Oid relid, const char *error)
 {
-	int			failures = attempt.failures + 1;
+	Attempt    *attempt = OidIsValid(relid) ? find_attempt(relid) : NULL;
 
-	end_attempt(failures, find_retry_time(failures), psprintf("the repair has failed: %s", error));
+	if (attempt != NULL)
+		end_attempt(attempt, attempt->plan.failures + 1, find_retry_time(attempt->plan.failures + 1),
+					psprintf("the repair has failed: %s", error));
 }

@@ -2,7 +2,7 @@
  * attempts.h
  *	  Records in kafka.warning what auto_repair has tried for a table, and when it will try again.
  *
- * A process makes one attempt at a time.  All functions need SPI and a snapshot.
+ * A process has up to TK_GROUP_MAX attempts under way.  All functions need SPI and a snapshot.
  */
 #ifndef TK_ATTEMPTS_H
 #define TK_ATTEMPTS_H
@@ -14,19 +14,19 @@
 extern bool tk_begin_attempt(const TkRepairPlan *plan);
 
 /* Raises a serialization failure if the table or its options have changed since the attempt was planned. */
-extern void tk_check_attempt(void);
+extern void tk_check_attempt(Oid relid);
 
 /* May the attempt send all rows without comparing them?  Only an attempt's first call can say yes.  Needs no SPI. */
-extern bool tk_may_attempt_resend(void);
+extern bool tk_may_attempt_resend(Oid relid);
 
 /* Returns which rows the attempt leaves out.  Needs no SPI. */
-extern TkSparing tk_get_attempt_sparing(void);
+extern TkSparing tk_get_attempt_sparing(Oid relid);
 
 /* Ends an attempt that has a result, after its warnings were settled.  reason: as in kafka.verifications. */
 extern void tk_finish_attempt(const TkComparison *c, const char *reason);
 
-/* End an attempt without a result: it gave way to other work, or failed.  Both do nothing if none is under way. */
-extern void tk_postpone_attempt(void);
-extern void tk_fail_attempt(const char *error);
+/* These end attempts without a result, if they are under way: all, which have given way, or one that has failed. */
+extern void tk_postpone_attempts(void);
+extern void tk_fail_attempt(Oid relid, const char *error);
 
 #endif							/* TK_ATTEMPTS_H */

@@ -5,6 +5,9 @@
  * A repair in the middle of a migration would be wasted.  So the process plans each table that has a warning, waits for
  * QUIET_MS, and plans the table again.  If both plans have the same signature, the table has had no DDL in between, and
  * is repaired as by kafka.repair_expired().  The other tables are left to the next process.
+ *
+ * First attempts are made in groups (group.c).  An error in a group counts against no table.  It postpones all members,
+ * and each is then tried alone, so a table that keeps failing or giving way delays the others only once.
  */
 #include "postgres.h"
 
@@ -23,6 +26,7 @@
 #include "verify/attempts.h"
 #include "verify/auto_repair.h"
 #include "verify/give_way.h"
+#include "verify/group.h"
 #include "verify/silent.h"
 #include "verify/tables.h"
 
@@ -38,12 +42,17 @@
 
 #define NAP_MS 100
 
+/* Does tk_verify_group() run? */
+static bool is_in_group = false;
+
 /* The longest-due table comes first, so that one which keeps failing or giving way doesn't starve the others. */
 static int
 compare_due_times(const ListCell *a, const ListCell *b)
 {
-	return timestamp_cmp_internal(((const TkRepairPlan *) lfirst(a))->due_at,
-								  ((const TkRepairPlan *) lfirst(b))->due_at);
+	const TkRepairPlan *x = lfirst(a);
+	const TkRepairPlan *y = lfirst(b);
+
+	return x->due_at != y->due_at ? timestamp_cmp_internal(x->due_at, y->due_at) : x->deletes - y->deletes;
 }
 
 /* Returns the plans that are due.  Lowers *next_us to the time when the other tables must be planned again. */
@@ -70,6 +79,7 @@ list_due_plans(int32 pipeline_id, int64 *next_us)
 	{
 		TkRepairPlan plan = {.relid = lfirst_oid(lc),.is_silent = true};
 
+		plan.due_at = tk_has_tried_silent_comparison(plan.relid) ? GetCurrentTimestamp() : DT_NOBEGIN;
 		due = lappend(due, memcpy(palloc(sizeof(plan)), &plan, sizeof(plan)));
 	}
 	return due;
@@ -121,54 +131,82 @@ tk_await_due_repairs(int32 pipeline_id)
 	return tk_may_repairer_stay() ? plans : NIL;
 }
 
-/* Puts the table into the request.  Returns false if its plan differs from the earlier one, or no attempt begins. */
+/* Returns false if the table's plan differs from the earlier one, or no attempt begins. */
 static bool
-begin_repair(TkVerifyRequest *request, const TkRepairPlan *earlier)
+begin_repair(int32 pipeline_id, const TkRepairPlan *earlier)
 {
 	TkRepairPlan plan;
-	bool		begun;
 
-	tk_transaction_begin();
-	plan = earlier->is_silent ? *earlier : tk_plan_repair(request->pipeline_id, earlier->relid);
-	begun = plan.is_silent ? tk_begin_silent_comparison(plan.relid) :
-		plan.due_at != DT_NOEND && plan.signature == earlier->signature && tk_begin_attempt(&plan);
-	tk_transaction_commit();
-	request->table = plan.relid;
-	request->repair = !plan.is_silent;
-	request->delete_stale = plan.deletes;
-	request->done_until = InvalidOid;
-	return begun;
+	if (earlier->is_silent)
+		return tk_begin_silent_comparison(earlier->relid);
+	plan = tk_plan_repair(pipeline_id, earlier->relid);
+	return plan.due_at != DT_NOEND && plan.signature == earlier->signature && tk_begin_attempt(&plan);
+}
+
+/* The members of a group share one request. */
+static bool
+may_share_group(const TkRepairPlan *a, const TkRepairPlan *b)
+{
+	return a == b || (a->due_at == DT_NOBEGIN && b->due_at == DT_NOBEGIN && a->is_silent == b->is_silent &&
+					  a->deletes == b->deletes);
+}
+
+/* Begins the attempts of the plans from *next on that may form a group, and moves *next on.  Returns their tables. */
+static List *
+begin_repairs(TkVerifyRequest *request, const List *plans, int *next)
+{
+	const TkRepairPlan *first = list_nth(plans, *next);
+	int			end = Min(*next + TK_GROUP_MAX, list_length(plans));
+	List	   *relids = NIL;
+
+	request->table = request->done_until = InvalidOid;
+	request->repair = !first->is_silent;
+	request->delete_stale = first->deletes;
+	for (; *next < end && may_share_group(first, list_nth(plans, *next)); (*next)++)
+	{
+		const TkRepairPlan *plan = list_nth(plans, *next);
+		bool		begun;
+
+		tk_transaction_begin();
+		begun = begin_repair(request->pipeline_id, plan);
+		tk_transaction_commit();
+		MemoryContextSwitchTo(tk_pipeline->context);
+		if (begun)
+			relids = lappend_oid(relids, plan->relid);
+	}
+	if (list_length(relids) == 1)
+		request->table = linitial_oid(relids);
+	return relids;
 }
 
 static void
-postpone_repair(void)
+postpone_repairs(void)
 {
 	tk_transaction_begin();
-	tk_postpone_attempt();
+	tk_postpone_attempts();
 	tk_transaction_commit();
 }
 
+/* An attempt is also left without a result if its table has left the pipeline. */
 void
 tk_make_due_repairs(TkVerifyRequest *request, const List *plans)
 {
-	const ListCell *lc;
+	bool		goes_on = true;
 
-	foreach(lc, plans)
+	for (int next = 0; goes_on && next < list_length(plans);)
 	{
-		bool		redefined;
+		List	   *relids = begin_repairs(request, plans, &next);
 
-		if (!begin_repair(request, (const TkRepairPlan *) lfirst(lc)))
+		if (relids == NIL)
 			continue;
 		tk_progress.repair = request->repair;
 		tk_publish_progress();
 		tk_begin_giving_way();
-		redefined = !tk_verify_tables(request);
+		is_in_group = list_length(relids) > 1;
+		goes_on = is_in_group ? tk_verify_group(request, relids) : tk_verify_tables(request);
+		is_in_group = false;
 		(void) tk_end_giving_way();
-		if (redefined)
-		{
-			postpone_repair();
-			return;
-		}
+		postpone_repairs();
 	}
 }
 
@@ -183,18 +221,25 @@ is_disturbance(const TkVerifyRequest *request)
 void
 tk_note_repair_error(const TkVerifyRequest *request, bool has_given_way)
 {
-	/* Such attempts are limited, and the warning after the last one can't tell what has ended the others. */
-	if (tk_is_silent(request))
+	bool		is_of_group = is_in_group && !OidIsValid(request->table);
+	const char *cause = has_given_way ? "another process has waited for it" : request->message;
+
+	/* Silent attempts are limited, and the warning after the last one can't tell what has ended the others. */
+	if (is_of_group)
+		ereport(LOG,
+				(errcode(request->sqlerrcode),
+				 errmsg("the comparison of a group of tables was interrupted, and each is tried alone: %s", cause)));
+	else if (tk_is_silent(request))
 		ereport(LOG,
 				(errcode(request->sqlerrcode),
 				 errmsg("the comparison of a table with a new file (OID %u) was interrupted: %s", request->table,
-						has_given_way ? "another process has waited for it" : request->message)));
-	if (has_given_way || is_disturbance(request))
+						cause)));
+	if (is_of_group || has_given_way || is_disturbance(request))
 	{
-		postpone_repair();
+		postpone_repairs();
 		return;
 	}
-	if (tk_is_silent(request))
+	if (tk_is_silent(request) && OidIsValid(request->table))
 	{
 		tk_transaction_begin();
 		if (ERRCODE_TO_CATEGORY(request->sqlerrcode) != ERRCODE_CONNECTION_EXCEPTION)
@@ -210,6 +255,7 @@ tk_note_repair_error(const TkVerifyRequest *request, bool has_given_way)
 			 request->detail[0] != '\0' ? errdetail_internal("%s", request->detail) : 0,
 			 request->hint[0] != '\0' ? errhint("%s", request->hint) : 0));
 	tk_transaction_begin();
-	tk_fail_attempt(request->message);
+	tk_fail_attempt(request->table, request->message);
+	tk_postpone_attempts();
 	tk_transaction_commit();
 }

@@ -19,7 +19,7 @@
  */
 extern List *tk_await_due_repairs(int32 pipeline_id);
 
-/* Repairs those tables whose plans are still the same, one after the other. */
+/* Repairs those tables whose plans are still the same. */
 extern void tk_make_due_repairs(TkVerifyRequest *request, const List *plans);
 
 /* To be called after either function above has raised an error.  The request contains that error. */

@@ -6,6 +6,7 @@
  *
  * The files of this folder use these words:
  *
+ *	group		the comparisons that take each step together (group.c)
  *	round		one read of the table and the topic (rounds.c)
  *	pass		a read of all ranges of the leaves that a relay supplies
  *	item		the digests of one row or one record, in a tuplesort (items.h)
@@ -103,6 +104,10 @@ typedef struct TkComparison
 	TimestampTz started_at;
 	const char *no_verdict;		/* why no verdict is possible, in the database's encoding; or NULL */
 	bool		outdated;		/* table, topic or pipeline have changed, and the comparison must begin again */
+	int			group_size;
+	int			place;			/* in the group, from 0 */
+	uint32		judged_edits;	/* edited.c has judged the edits of the pipeline's tables up to this count */
+	bool		is_edited;
 
 	/* The table, as table.c describes it */
 	const char *topic;			/* NULL: the table has no valid topic */
@@ -179,6 +184,7 @@ typedef struct TkComparison
 	bool		sends_expired;
 	TkSparing	sparing;
 	int64		spared;			/* these rows are in no other count */
+	bool		may_have_new_keys;	/* so the rows must not be spared after all */
 	bool		has_toasted;	/* a row that was listed for tk_resend_rows() has a TOASTed value */
 	bool		resent;			/* tk_resend_rows() has repaired the topic without a comparison */
 	TkItemSort *lacking_rows;	/* the rows to send, in the physical order of the table */
@@ -186,6 +192,8 @@ typedef struct TkComparison
 	int64		mendable;		/* number of items in lacking_rows and stale_records */
 	int64		repaired;
 	int64		deleted;
+	int64		mended_before;	/* the sum of these two before the latest attempt */
+	int			futile_attempts;
 } TkComparison;
 
 /*
@@ -198,10 +206,10 @@ typedef struct TkComparison
 
 /*
  * Shares of the request's memory.  Two large sorts exist at a time, for this round and the next.  Two Bloom filters get
- * a small share each, as do the two sorts and the filter that a repair adds.
+ * a small share each, as do the two sorts and the filter that a repair adds.  The members of a group divide these.
  */
-#define TK_SORT_KB(c) ((c)->request->memory_kb / 8 * 3)
-#define TK_SMALL_KB(c) ((c)->request->memory_kb / 20)
+#define TK_SORT_KB(c) ((c)->request->memory_kb / 8 * 3 / (c)->group_size)
+#define TK_SMALL_KB(c) ((c)->request->memory_kb / 20 / (c)->group_size)
 
 /* See silent.c. */
 static inline bool

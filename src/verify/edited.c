@@ -51,28 +51,22 @@ is_concerned(const TkComparison *c)
 
 /* The answer is kept until the next edit, because comparisons ask often. */
 bool
-tk_has_old_definition(const TkComparison *c)
+tk_has_old_definition(TkComparison *c)
 {
-	static Oid	judged_table = InvalidOid;
-	static uint32 judged_edits;
-	static bool concerned;
 	uint32		edits = tk_verified_entry->table_edits;
 	MemoryContext context;
 	MemoryContext caller;
 
 	if (tk_is_redefined())
 		return true;
-	if (edits == tk_pipeline->table_edits)
-		return false;
-	if (judged_table == c->relid && (concerned || judged_edits == edits))
-		return concerned;
+	if (c->is_edited || c->judged_edits == edits)
+		return c->is_edited;
 	context = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka edited tables", ALLOCSET_DEFAULT_SIZES);
 	caller = MemoryContextSwitchTo(context);
 	AcceptInvalidationMessages();
-	concerned = is_concerned(c);
+	c->is_edited = is_concerned(c);
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(context);
-	judged_table = c->relid;
-	judged_edits = edits;
-	return concerned;
+	c->judged_edits = edits;
+	return c->is_edited;
 }

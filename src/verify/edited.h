@@ -8,6 +8,6 @@
 #include "verify/comparison.h"
 
 /* Must a new process compare the table, because this one has loaded an older definition?  Needs a transaction. */
-extern bool tk_has_old_definition(const TkComparison *c);
+extern bool tk_has_old_definition(TkComparison *c);
 
 #endif							/* TK_VERIFY_EDITED_H */

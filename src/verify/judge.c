@@ -283,9 +283,11 @@ add_suspect(Judging *judging, uint8 flags)
 	TkBytes		no_bytes = {0};
 	TkItem	   *suspect = tk_make_item(TK_ITEM_SUSPECT, key->hash, no_bytes, NULL, 0);
 
-	if (judging->next_suspects == NULL)
+	/* A Bloom filter takes at least 1 MB, and would save a small table little. */
+	if (judging->next_suspects == NULL && judging->comparison->group_size == 1)
 		judging->next_suspects = bloom_create(judging->comparison->nitems, TK_SMALL_KB(judging->comparison), 0);
-	bloom_add_element(judging->next_suspects, (unsigned char *) key->hash, sizeof(key->hash));
+	if (judging->next_suspects != NULL)
+		bloom_add_element(judging->next_suspects, (unsigned char *) key->hash, sizeof(key->hash));
 	suspect->flags = key->suspect_flags | flags;
 	suspect->absences = key->absences;
 	add_to_next_round(judging, suspect);

@@ -15,6 +15,7 @@
 #include "records/value/mask.h"
 #include "server/runtime/verify_progress.h"
 #include "sql/api/functions.h"
+#include "verify/group.h"
 #include "verify/mend.h"
 #include "verify/reading.h"
 #include "verify/rounds.h"
@@ -27,18 +28,18 @@
 
 #define BATCH_BYTES (4 * 1024 * 1024)
 
-static TkMendTally
-send_rows(TkComparison *c)
+/* Hands c->lacking_rows to the worker.  Raises *sent to the position at which consumers see the stored ones. */
+static void
+hand_over_rows(TkComparison *c, XLogRecPtr *sent, TkMendTally *tally)
 {
-	TkMendTally tally = {0};
 	TkMendRow  *rows = palloc(TK_MEND_ROWS_BATCH * sizeof(TkMendRow));
-	XLogRecPtr	sent = InvalidXLogRecPtr;
 	const TkItem *item = tk_next_sorted_item(c->lacking_rows);
 
 	tk_enter_phase(TK_PHASE_SENDING);
 	while (item != NULL && tk_can_go_on(c))
 	{
 		int			n = 0;
+		XLogRecPtr	position;
 
 		if (tk_item_supply_key(item).len > 0)
 		{
@@ -48,10 +49,23 @@ send_rows(TkComparison *c)
 		for (; item != NULL && n < TK_MEND_ROWS_BATCH && tk_item_supply_key(item).len == 0;
 			 item = tk_next_sorted_item(c->lacking_rows))
 			rows[n++] = item->row;
-		sent = tk_mend_rows(tk_verified_entry, rows, n, &tally);
+		position = tk_mend_rows(tk_verified_entry, rows, n, tally);
+		*sent = Max(*sent, position);
 	}
-	tk_await_position(tk_pipeline->name, sent);
 	pfree(rows);
+}
+
+static TkMendTally
+send_rows(const List *group)
+{
+	TkMendTally tally = {0};
+	XLogRecPtr	sent = InvalidXLogRecPtr;
+	const ListCell *lc;
+
+	foreach(lc, group)
+		hand_over_rows(tk_turn_to(lfirst(lc)), &sent, &tally);
+	tk_await_position(tk_pipeline->name, sent);
+	tk_await_wanted_rows(group);
 	return tally;
 }
 
@@ -71,7 +85,7 @@ tk_resend_rows(TkComparison *c)
 	if (!tk_can_go_on(c))
 		return;
 	worker = tk_verified_entry->pid;
-	tally = send_rows(c);
+	tally = send_rows(list_make1(c));
 	c->repaired += tally.found;
 	c->resent = tk_can_go_on(c) && worker != 0 && tk_verified_entry->pid == worker && tally.sought == c->mendable &&
 		(tally.found == tally.sought || (!c->has_toasted && (c->operations & TK_OP_UPDATE) != 0));
@@ -198,37 +212,56 @@ delete_keys(TkComparison *c)
 	bloom_free(written);
 }
 
+/* Returns the members that need a further attempt.  Without rows_too only former keys count. */
+static List *
+list_mendable(const List *group, bool rows_too)
+{
+	List	   *mendable = tk_list_going_on(group);
+	ListCell   *lc;
+
+	foreach(lc, mendable)
+	{
+		const TkComparison *c = lfirst(lc);
+
+		if (c->futile_attempts == FUTILE_MAX || (rows_too ? c->mendable : c->found.former_keys) == 0)
+			mendable = foreach_delete_current(mendable, lc);
+	}
+	return mendable;
+}
+
 /*
  * Repairs and compares in turns, until no difference is left or it gives up.  Without rows_too it sends no rows, and
  * ends when the former keys are gone.
  */
 static void
-make_attempts(TkComparison *c, bool rows_too)
+make_attempts(const List *group, bool rows_too)
 {
-	int			futile = 0;
+	const ListCell *lc;
 
-	for (int attempt = 0; attempt < ATTEMPTS_MAX && futile < FUTILE_MAX && tk_can_go_on(c); attempt++)
+	for (int attempt = 0; attempt < ATTEMPTS_MAX && (group = list_mendable(group, rows_too)) != NIL; attempt++)
 	{
-		int64		mended = c->repaired + c->deleted;
-
-		if ((rows_too ? c->mendable : c->found.former_keys) == 0)
-			return;
-
 		/* Delete first: after a change of the key's type, a consumer may take a stale key for that of a row. */
-		if (c->stale_records != NULL)
-			delete_keys(c);
-		if (rows_too)
-			(void) send_rows(c);
-		if (tk_can_go_on(c))
-			tk_compare_in_rounds(c);
-		futile = c->repaired + c->deleted > mended ? 0 : futile + 1;
+		foreach(lc, group)
+		{
+			TkComparison *c = tk_turn_to(lfirst(lc));
 
-		/*
-		 * Cut rows would only be cut again.  A user's call tries on, because the user may just have raised a
-		 * limit.
-		 */
-		if (c->request->automatic && rows_too && c->mendable == c->found.cut)
-			return;
+			c->mended_before = c->repaired + c->deleted;
+			if (c->stale_records != NULL)
+				delete_keys(c);
+		}
+		if (rows_too)
+			(void) send_rows(group);
+		tk_compare_in_rounds(group);
+		foreach(lc, group)
+		{
+			TkComparison *c = lfirst(lc);
+
+			c->futile_attempts = c->repaired + c->deleted > c->mended_before ? 0 : c->futile_attempts + 1;
+
+			/* Cut rows would only be cut again.  A user may just have raised a limit, so a call tries on. */
+			if (c->request->automatic && rows_too && c->mendable == c->found.cut)
+				c->futile_attempts = FUTILE_MAX;
+		}
 	}
 }
 
@@ -238,16 +271,25 @@ make_attempts(TkComparison *c, bool rows_too)
  * as missing (judge.c), and no row is sent until all former keys are deleted.  Later rounds skip the rows that have
  * matched and those that were inserted since the first round, so the comparison must begin anew.
  */
-void
-tk_mend_topic(TkComparison *c)
+static void
+delete_former_keys(TkComparison *c)
 {
 	int64		deleted_ms = c->former_deleted_ms;
 
-	if (c->found.former_keys > 0)
-	{
-		c->sends_expired = true;
-		make_attempts(c, false);
-		c->outdated |= c->former_deleted_ms != deleted_ms;
-	}
-	make_attempts(c, true);
+	if (c->found.former_keys == 0)
+		return;
+	c->sends_expired = true;
+	make_attempts(list_make1(c), false);
+	c->outdated |= c->former_deleted_ms != deleted_ms;
+	c->futile_attempts = 0;
+}
+
+void
+tk_mend_topics(const List *group)
+{
+	const ListCell *lc;
+
+	foreach(lc, group)
+		delete_former_keys(lfirst(lc));
+	make_attempts(group, true);
 }

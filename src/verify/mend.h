@@ -8,7 +8,7 @@
 #include "verify/comparison.h"
 
 /* Repairs the confirmed differences and compares their keys again, until none is left or no attempt helps. */
-extern void tk_mend_topic(TkComparison *c);
+extern void tk_mend_topics(const List *group);
 
 /* Sends all rows without comparing them.  Sets c->resent if that has certainly repaired the topic. */
 extern void tk_resend_rows(TkComparison *c);

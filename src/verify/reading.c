@@ -22,12 +22,14 @@
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
 #include "server/runtime/process.h"
+#include "verify/group.h"
 #include "verify/reading.h"
 
 #define ANSWER_MS 30000
 
 TkRecordReader *tk_reader;
 
+static uint64 seed;
 static TkSchemaRegistry *registry;	/* NULL: the server has none */
 static List *own_schemas;		/* of char *; element i has the id FIRST_OWN_ID + i */
 static List *registered_ids;	/* for each of them the id that the worker's keys have; 0: none */
@@ -101,11 +103,21 @@ report_out_of_memory(void)
 }
 
 void
-tk_reading_init(void)
+tk_use_reader(int place)
 {
 	static const TkReaderHooks hooks = {hash_any_bytes, find_schema};
+	static TkRecordReader *readers[TK_GROUP_MAX];
+
+	if (readers[place] == NULL)
+		readers[place] = tk_create_record_reader(tk_encode_options, tk_pipeline->options->envelope, seed, &hooks);
+	if ((tk_reader = readers[place]) == NULL)
+		report_out_of_memory();
+}
+
+void
+tk_reading_init(void)
+{
 	TkKafkaError error;
-	uint64		seed;
 
 	tk_encoding_init();
 	tk_relations_init();
@@ -114,9 +126,7 @@ tk_reading_init(void)
 	/* With a new seed in each call, a collision of two digests doesn't repeat. */
 	if (!pg_strong_random(&seed, sizeof(seed)))
 		elog(ERROR, "could not generate a random seed");
-	tk_reader = tk_create_record_reader(tk_encode_options, tk_pipeline->options->envelope, seed, &hooks);
-	if (tk_reader == NULL)
-		report_out_of_memory();
+	tk_use_reader(0);
 	if (!tk_schema_registry_is_set(tk_pipeline->conf))
 		return;
 	registry = tk_schema_registry_create(tk_pipeline->conf, &error);

@@ -14,6 +14,9 @@ extern TkRecordReader *tk_reader;
 /* Prepares the process to encode rows and to read records.  To be called once, when the pipeline is loaded. */
 extern void tk_reading_init(void);
 
+/* A reader knows the columns of one table.  This sets tk_reader to that of the group's member in this place. */
+extern void tk_use_reader(int place);
+
 /* Gives a relation's schemas private ids that the reader can resolve.  May ask the registry, but registers nothing. */
 extern void tk_make_readable(TkRelation *relation);
 

@@ -51,8 +51,7 @@
 #include "server/runtime/verify_progress.h"
 #include "server/runtime/wal_reader.h"
 #include "sql/api/functions.h"
-#include "sql/api/snapshot_wait.h"
-#include "verify/edited.h"
+#include "verify/group.h"
 #include "verify/judge.h"
 #include "verify/rounds.h"
 #include "verify/spared_rows.h"
@@ -99,42 +98,39 @@ await_pipeline(void)
 	(void) tk_await_all_sent(tk_pipeline->name, 0);
 }
 
-bool
-tk_can_go_on(TkComparison *c)
+/* Notes the end A of each topic.  Returns the members that can go on. */
+static List *
+begin_round(const List *group)
 {
-	c->outdated |= tk_has_old_definition(c);
-	return !c->outdated && c->no_verdict == NULL;
-}
+	const ListCell *lc;
 
-static void
-make_round(TkComparison *c)
-{
-	tk_progress.round = ++c->round;
+	foreach(lc, group)
+		((TkComparison *) lfirst(lc))->round++;
 	tk_progress.rows_read = tk_progress.offsets_total = tk_progress.records_read = 0;
 
 	/*
-	 * Before the first round tk_verify_tables() has waited.  The worker may have registered a schema since then.
+	 * Before the first round tables.c has waited.  The worker may have registered a schema since then.
 	 */
-	if (c->round > 1)
+	if (tk_turn_to(linitial(group))->round > 1)
 	{
 		tk_enter_phase(TK_PHASE_SNAPSHOTS);
-		(void) tk_await_snapshots(tk_pipeline->name, c->relid, 0);
+		tk_await_group_snapshots(group);
 		tk_forget_catalog_caches();
 	}
 	await_pipeline();
-	c->earlier = c->before;
-	c->before = tk_find_topic_end(c);
-	if (!tk_can_go_on(c))
-		return;
-	await_commits();
-	tk_enter_phase(TK_PHASE_TABLE);
-	tk_read_compared_table(c);
-	if (c->unkeyed_rows > 0)
-		c->no_verdict = "the keys of some rows have no form in the pipeline's format";
-	if (!tk_can_go_on(c))
-		return;
-	await_pipeline();
-	tk_await_wanted_rows(c);
+	foreach(lc, group)
+	{
+		TkComparison *c = tk_turn_to(lfirst(lc));
+
+		c->earlier = c->before;
+		c->before = tk_find_topic_end(c);
+	}
+	return tk_list_going_on(group);
+}
+
+static void
+judge_round(TkComparison *c)
+{
 	tk_enter_phase(TK_PHASE_TOPIC);
 	tk_read_compared_topic(c);
 	if (!tk_can_go_on(c))
@@ -144,24 +140,61 @@ make_round(TkComparison *c)
 	tk_check_spared_keys(c);
 }
 
+static void
+make_round(const List *group)
+{
+	const ListCell *lc;
+
+	if ((group = begin_round(group)) == NIL)
+		return;
+	await_commits();
+	tk_read_compared_tables(group);
+	foreach(lc, group)
+	{
+		TkComparison *c = lfirst(lc);
+
+		if (c->unkeyed_rows > 0)
+			c->no_verdict = "the keys of some rows have no form in the pipeline's format";
+	}
+	if ((group = tk_list_going_on(group)) == NIL)
+		return;
+	await_pipeline();
+	tk_await_wanted_rows(group);
+	foreach(lc, group)
+		judge_round(tk_turn_to(lfirst(lc)));
+}
+
 void
 tk_list_all_rows(TkComparison *c)
 {
 	c->lacking_rows = tk_begin_items(TK_SORT_KB(c));
 	await_commits();
-	tk_enter_phase(TK_PHASE_TABLE);
-	tk_read_compared_table(c);
+	tk_read_compared_tables(list_make1(c));
 	await_pipeline();
 }
 
 void
-tk_compare_in_rounds(TkComparison *c)
+tk_compare_in_rounds(const List *group)
 {
-	int			last = c->round + ROUNDS_MAX;
+	List	   *unsettled = tk_list_going_on(group);
+	ListCell   *lc;
 
-	if (c->items == NULL)
-		c->items = tk_begin_items(TK_SORT_KB(c));
-	do
-		make_round(c);
-	while (tk_can_go_on(c) && c->found.keys[TK_FOUND_UNSETTLED] > 0 && c->round < last);
+	foreach(lc, unsettled)
+	{
+		TkComparison *c = lfirst(lc);
+
+		if (c->items == NULL)
+			c->items = tk_begin_items(TK_SORT_KB(c));
+	}
+	for (int i = 0; i < ROUNDS_MAX && unsettled != NIL; i++)
+	{
+		make_round(unsettled);
+		foreach(lc, unsettled)
+		{
+			TkComparison *c = lfirst(lc);
+
+			if (!tk_can_go_on(c) || c->found.keys[TK_FOUND_UNSETTLED] == 0)
+				unsettled = foreach_delete_current(unsettled, lc);
+		}
+	}
 }

@@ -8,15 +8,12 @@
 #include "verify/comparison.h"
 
 /*
- * Runs rounds until each key matches or is confirmed to differ, but at most ROUNDS_MAX.  A further call, after a
- * repair, compares only the keys that did not match.
+ * Runs rounds for the group's members that can go on, until each key matches or is confirmed to differ, but at most
+ * ROUNDS_MAX.  A further call, after a repair, compares only the keys that did not match.
  */
-extern void tk_compare_in_rounds(TkComparison *c);
+extern void tk_compare_in_rounds(const List *group);
 
 /* Puts all rows into c->lacking_rows without encoding them, and waits until their transactions have been sent. */
 extern void tk_list_all_rows(TkComparison *c);
-
-/* Returns false if the comparison is outdated, or can have no verdict. */
-extern bool tk_can_go_on(TkComparison *c);
 
 #endif							/* TK_ROUNDS_H */

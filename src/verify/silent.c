@@ -222,6 +222,19 @@ tk_fail_silent_comparison(Oid relid, const char *why)
 }
 
 bool
+tk_has_tried_silent_comparison(Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, find_requests(relid))
+	{
+		if (ATTEMPTS_OF(lfirst(lc)) > 0)
+			return true;
+	}
+	return false;
+}
+
+bool
 tk_begin_silent_comparison(Oid relid)
 {
 	int			attempts = 0;

@@ -30,6 +30,9 @@ extern void tk_start_silent_comparisons(void);
 /* The rest is for the repairer, and needs SPI.  This returns the set of the sent tables that have requests. */
 extern List *tk_list_silent_comparisons(int32 pipeline_id);
 
+/* Has an earlier attempt to compare the table ended without a conclusion? */
+extern bool tk_has_tried_silent_comparison(Oid relid);
+
 /* Returns whether the table is to be compared.  The caller must commit first. */
 extern bool tk_begin_silent_comparison(Oid relid);
 extern void tk_end_silent_comparison(const struct TkComparison *c);

@@ -16,21 +16,25 @@
 
 #define KIND(name) TK_WARNING_BIT(TK_WARNING_##name)
 
-/*
- * A stale key may be the old key of a spared row, and must not be deleted unless that row is sent.  So the warning
- * becomes an ordinary "skipped", which changes the plan and ends this attempt.  That is committed before any key is
- * deleted, because after an interruption no stale key would be left to show that the keys have changed.
- */
+/* A stale key may be the old key of a spared row, and must not be deleted unless that row is sent. */
 void
 tk_check_spared_keys(TkComparison *c)
 {
+	c->may_have_new_keys = c->sparing == TK_SPARE_IF_SAME_KEYS && c->spared > 0 && c->found.keys[TK_FOUND_STALE] > 0;
+	c->outdated |= c->may_have_new_keys;
+}
+
+/*
+ * The warning becomes an ordinary "skipped", which changes the plan and ends this attempt.  That is committed before
+ * any key is deleted, because after an interruption no stale key would be left to show that the keys have changed.
+ */
+void
+tk_stop_sparing(const TkComparison *c)
+{
 	ListCell   *lc;
 
-	if (c->sparing != TK_SPARE_IF_SAME_KEYS || c->spared == 0 || c->found.keys[TK_FOUND_STALE] == 0)
-		return;
 	foreach(lc, tk_list_warnings(tk_pipeline->definition, "table", c->relid, KIND(SKIPPED)))
 		(void) tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("member", ObjectIdGetDatum(c->relid))));
-	c->outdated = true;
 }
 
 /* A spared row counts as missing, and so raises an alert, only if the topic was meant to have it. */

@@ -13,13 +13,13 @@
 #include "protocol/pipeline.h"
 #include "server/runtime/source_scan.h"
 #include "server/runtime/verify_progress.h"
-#include "sql/api/snapshot_wait.h"
 #include "verify/edited.h"
+#include "verify/group.h"
 #include "verify/rows.h"
 #include "verify/space.h"
 #include "verify/supplied_leaves.h"
 
-/* A repair has at most one such batch of keys in kafka.relay_wanted. */
+/* A table's repair has at most one such batch of keys in kafka.relay_wanted. */
 #define BATCH_BYTES ((Size) 1024 * 1024)
 
 /* A row costs about so many times as much by its key as in a range. */
@@ -33,6 +33,9 @@ typedef struct Reading
 	TkComparison *comparison;
 	TkSourceScan *scan;
 } Reading;
+
+/* The members of a group share one connection in each round.  An error ends the process. */
+static bool is_connected = false;
 
 static TkSourceScan *
 find_scan(const TkComparison *c, Oid leaf)
@@ -184,7 +187,8 @@ read_all_ranges(TkComparison *c)
 			return;
 		rows += scan->rows;
 	}
-	if (c->round == 1)
+	tk_check_group_size(c, 0, rows, 0);
+	if (c->round == 1 && !c->outdated)
 		check_estimate(c, rows);
 	foreach(lc, c->scans)
 	{
@@ -206,26 +210,44 @@ tk_read_supplied_leaves(TkComparison *c)
 		return;
 	c->is_by_keys = !c->found.needs_whole_pass && !c->moves_unseen &&
 		c->found.suspect_rows * KEY_COST <= c->rows_of_pass;
-	(void) tk_source_scanner->connect(true);
+	is_connected = is_connected || tk_source_scanner->connect(true);
 	if (c->is_by_keys)
 		read_suspects(c);
 	else
 		read_all_ranges(c);
-	tk_source_scanner->disconnect();
 	foreach(lc, c->scans)
 		((TkSourceScan *) lfirst(lc))->cursor = NULL;
-	tk_enter_phase(TK_PHASE_PIPELINE);
-	tk_source_scanner->await_stream();
-	check_scans(c);
 }
 
 void
-tk_await_wanted_rows(TkComparison *c)
+tk_end_supplied_reads(const List *group)
 {
-	if (c->scans == NIL)
+	const ListCell *lc;
+
+	if (!is_connected)
 		return;
-	(void) tk_await_snapshots(tk_pipeline->name, c->relid, 0);
-	check_scans(c);
+	tk_source_scanner->disconnect();
+	is_connected = false;
+	tk_enter_phase(TK_PHASE_PIPELINE);
+	tk_source_scanner->await_stream();
+	foreach(lc, group)
+		check_scans(lfirst(lc));
+}
+
+void
+tk_await_wanted_rows(const List *group)
+{
+	List	   *supplied = NIL;
+	const ListCell *lc;
+
+	foreach(lc, group)
+	{
+		if (((const TkComparison *) lfirst(lc))->scans != NIL)
+			supplied = lappend(supplied, lfirst(lc));
+	}
+	tk_await_group_snapshots(supplied);
+	foreach(lc, supplied)
+		check_scans(lfirst(lc));
 }
 
 const TkItem *
@@ -236,6 +258,7 @@ tk_send_supplied_batch(TkComparison *c, const TkItem *item)
 
 	tk_mend_supplied_rows(tk_verified_entry, scan->leaf, &scan->key, keys);
 	list_free_deep(keys);
-	tk_await_wanted_rows(c);
+	if (item != NULL)
+		tk_await_wanted_rows(list_make1(c));
 	return item;
 }

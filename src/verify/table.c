@@ -32,6 +32,7 @@
 #include "server/failpoint.h"
 #include "server/oids.h"
 #include "server/runtime/process.h"
+#include "server/runtime/verify_progress.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
@@ -42,6 +43,7 @@
 #include "verify/earlier_keys.h"
 #include "verify/excuses.h"
 #include "verify/give_way.h"
+#include "verify/group.h"
 #include "verify/reading.h"
 #include "verify/rows.h"
 #include "verify/silent.h"
@@ -324,7 +326,7 @@ check_automatic_repair(const TkComparison *c)
 	if (!c->request->automatic || tk_is_silent(c->request))
 		return;
 	SPI_connect();
-	tk_check_attempt();
+	tk_check_attempt(c->relid);
 	SPI_finish();
 }
 
@@ -420,12 +422,25 @@ visit_stored_members(TkComparison *c, bool reads)
 
 /* The reads at the source may have seen DDL that the relay had not applied, so the checks are repeated after them. */
 void
-tk_read_compared_table(TkComparison *c)
+tk_read_compared_tables(const List *group)
 {
-	visit_stored_members(c, true);
-	c->outdated |= c->round == 0 && c->scans != NIL;
-	if (c->scans == NIL)
-		return;
-	tk_read_supplied_leaves(c);
-	visit_stored_members(c, false);
+	List	   *supplied = NIL;
+	const ListCell *lc;
+
+	foreach(lc, group)
+	{
+		TkComparison *c = tk_turn_to(lfirst(lc));
+
+		tk_progress.rows_read = 0;
+		tk_enter_phase(TK_PHASE_TABLE);
+		visit_stored_members(c, true);
+		c->outdated |= c->round == 0 && c->scans != NIL;
+		if (c->scans == NIL)
+			continue;
+		tk_read_supplied_leaves(c);
+		supplied = lappend(supplied, c);
+	}
+	tk_end_supplied_reads(supplied);
+	foreach(lc, supplied)
+		visit_stored_members(tk_turn_to(lfirst(lc)), false);
 }

@@ -1,10 +1,10 @@
 /*
  * tables.c
- *	  Verifies or repairs the tables of a request, one after the other.
+ *	  Verifies or repairs the tables of a request, one after the other or as a group.
  *
  * A table's comparison runs in one transaction, because the temporary files of its sorts end with the transaction.
  * That may take long, but holds back nothing: it writes only the result, at its end, and has locks on the table and an
- * MVCC snapshot only while table.c reads.  Each table's result commits by itself.
+ * MVCC snapshot only while table.c reads.  Each table's result commits by itself, or with those of its group.
  */
 #include "postgres.h"
 
@@ -27,9 +27,11 @@
 #include "sql/api/snapshot_wait.h"
 #include "verify/attempts.h"
 #include "verify/edited.h"
+#include "verify/group.h"
 #include "verify/mend.h"
 #include "verify/results.h"
 #include "verify/rounds.h"
+#include "verify/spared_rows.h"
 #include "verify/table.h"
 #include "verify/tables.h"
 #include "verify/tenants.h"
@@ -71,9 +73,9 @@ count_tables_of_topics(const TkDefinition *d)
 	}
 }
 
-/* Returns the OIDs of the tables that are still to be compared. */
+/* Returns the OIDs of the tables that are still to be compared.  chosen: NIL for all. */
 static List *
-plan_tables(const TkVerifyRequest *request)
+plan_tables(const TkVerifyRequest *request, const List *chosen)
 {
 	HASHCTL		control = {.keysize = TK_TOPIC_MAX + 1,.entrysize = sizeof(Topic)};
 	List	   *published;
@@ -93,7 +95,7 @@ plan_tables(const TkVerifyRequest *request)
 	MemoryContextSwitchTo(tk_pipeline->context);
 	foreach(lc, published)
 	{
-		if (OidIsValid(request->table) && request->table != lfirst_oid(lc))
+		if (chosen != NIL && !list_member_oid(chosen, lfirst_oid(lc)))
 			continue;
 		tk_progress.tables_total++;
 		if (lfirst_oid(lc) > request->done_until)
@@ -145,26 +147,27 @@ may_lack_rows(const TkComparison *c)
 static bool
 should_resend(TkComparison *c)
 {
-	return c->request->automatic && !tk_is_silent(c->request) && tk_may_attempt_resend() &&
+	return c->request->automatic && !tk_is_silent(c->request) && tk_may_attempt_resend(c->relid) &&
 		c->blocks >= RESEND_BLOCKS && c->scans == NIL &&
 		tk_pipeline->options->any_origin && (awaits_first_record(c) || tk_find_topic_end(c).partitions > 0);
 }
 
 static void
-compare_table(TkComparison *c)
+begin_comparison(TkComparison *c)
 {
+	c->started_at = GetCurrentTimestamp();
 	tk_describe_compared_table(c);
+	tk_check_group_size(c, c->blocks, 0, 0);
 	c->sends_expired |= c->request->repair && (c->request->send_expired || may_lack_rows(c));
 	if (c->no_verdict == NULL && c->tenants.known == NULL && is_shared(c->topic))
 		c->no_verdict = "the topic is shared: another table or pipeline of this database has it, too";
-	if (tk_can_go_on(c) && should_resend(c))
+	if (tk_can_go_on(c) && c->group_size == 1 && should_resend(c))
 		tk_resend_rows(c);
-	if (tk_can_go_on(c))
-		tk_compare_in_rounds(c);
-	if (tk_can_go_on(c))
-		c->no_verdict = find_excuse(c);
-	if (c->request->repair)
-		tk_mend_topic(c);
+}
+
+static void
+end_comparison(TkComparison *c)
+{
 	tk_end_items(c->items);
 	tk_end_items(c->lacking_rows);
 	tk_end_items(c->stale_records);
@@ -173,6 +176,33 @@ compare_table(TkComparison *c)
 	/* The next comparison would have no verdict while a migration at the source keeps the table in doubt. */
 	if (c->outdated && c->scans != NIL && !c->request->automatic)
 		tk_source_scanner->await_doubts();
+	if (c->may_have_new_keys)
+		tk_stop_sparing(c);
+}
+
+/* Begins a transaction, which the caller commits with the results. */
+static void
+compare_tables(TkComparison *comparisons, int n)
+{
+	List	   *group = NIL;
+	ListCell   *lc;
+
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	for (int i = 0; i < n; i++)
+	{
+		comparisons[i].group_size = n;
+		comparisons[i].place = i;
+		begin_comparison(tk_turn_to(&comparisons[i]));
+		group = lappend(group, &comparisons[i]);
+	}
+	tk_compare_in_rounds(group);
+	foreach(lc, tk_list_going_on(group))
+		((TkComparison *) lfirst(lc))->no_verdict = find_excuse(lfirst(lc));
+	if (comparisons->request->repair)
+		tk_mend_topics(group);
+	foreach(lc, group)
+		end_comparison(lfirst(lc));
 }
 
 /*
@@ -196,40 +226,55 @@ have_topics_created(void)
 	}
 }
 
-/* Compares one table and stores its result.  Returns false if the pipeline's definition has changed. */
-static bool
-verify_table(const TkVerifyRequest *request, Oid relid)
+/* Returns a comparison that has not begun.  earlier: the table's previous one, of which it keeps the tally; or NULL. */
+static TkComparison
+make_comparison(const TkVerifyRequest *request, Oid relid, const TkComparison *earlier)
 {
-	TkComparison initial = {.request = request,.relid = relid};
+	TkComparison c = {.request = request,.relid = relid,.judged_edits = tk_pipeline->table_edits};
 
 	if (request->automatic && request->repair)
-		initial.sparing = tk_get_attempt_sparing();
+		c.sparing = tk_get_attempt_sparing(relid);
+	if (earlier == NULL)
+		return c;
+	c.sends_expired = earlier->sends_expired;
+	c.repaired = earlier->repaired;
+	c.deleted = earlier->deleted;
+	return c;
+}
+
+static bool
+needs_topic(const TkComparison *c)
+{
+	return c->lacks_topic && c->request->repair && tk_pipeline->options->create_topics;
+}
+
+/* Compares one table alone and stores its result.  Returns false if the pipeline's definition has changed. */
+static bool
+verify_table(const TkVerifyRequest *request, Oid relid, const TkComparison *earlier)
+{
+	TkComparison c = make_comparison(request, relid, earlier);
+
+	(void) tk_turn_to(&c);
+	tk_enter_phase(TK_PHASE_STARTING);
 	for (int beginning = 1;; beginning++)
 	{
-		TkComparison c = initial;
 		bool		redefined;
-		bool		needs_topic;
 		bool		ended;
 
-		SetCurrentStatementStartTimestamp();
-		StartTransactionCommand();
-		c.started_at = GetCurrentTimestamp();
-		compare_table(&c);
+		compare_tables(&c, 1);
 		redefined = tk_has_old_definition(&c);
-		needs_topic = c.lacks_topic && request->repair && tk_pipeline->options->create_topics;
-		ended = !(c.outdated || needs_topic) || beginning == BEGINNINGS_MAX;
+		ended = !(c.outdated || needs_topic(&c)) || beginning == BEGINNINGS_MAX;
 		if (c.outdated)
 			c.no_verdict = "in each of several attempts the table was altered, or its topic lost unread records";
 		if (ended && !redefined)
 			tk_store_result(&c);
 		CommitTransactionCommand();
+		tk_progress.tables_done += ended && !redefined;
 		if (ended || redefined)
 			return !redefined;
-		if (needs_topic)
+		if (needs_topic(&c))
 			have_topics_created();
-		initial.sends_expired = c.sends_expired;
-		initial.repaired = c.repaired;
-		initial.deleted = c.deleted;
+		c = make_comparison(request, relid, &c);
 	}
 }
 
@@ -257,26 +302,58 @@ await_schema_audit(void)
 	is_audited = true;
 }
 
+/* Waits for what must come before the first round, and returns the tables to compare.  chosen: NIL for all. */
+static List *
+prepare_tables(const TkVerifyRequest *request, const List *chosen)
+{
+	tk_enter_phase(TK_PHASE_SNAPSHOTS);
+	StartTransactionCommand();
+	tk_await_table_snapshots(tk_pipeline->name, chosen);
+	CommitTransactionCommand();
+	await_schema_audit();
+	return plan_tables(request, chosen);
+}
+
 bool
 tk_verify_tables(TkVerifyRequest *request)
 {
 	ListCell   *lc;
 
-	tk_enter_phase(TK_PHASE_SNAPSHOTS);
-	StartTransactionCommand();
-	(void) tk_await_snapshots(tk_pipeline->name, request->table, 0);
-	CommitTransactionCommand();
-	await_schema_audit();
-
-	foreach(lc, plan_tables(request))
+	foreach(lc, prepare_tables(request, OidIsValid(request->table) ? list_make1_oid(request->table) : NIL))
 	{
-		tk_progress.table = lfirst_oid(lc);
-		tk_progress.round = 0;
-		tk_enter_phase(TK_PHASE_STARTING);
-		if (!verify_table(request, lfirst_oid(lc)))
+		if (!verify_table(request, lfirst_oid(lc), NULL))
 			return false;
 		request->done_until = lfirst_oid(lc);
-		tk_progress.tables_done++;
+	}
+	return true;
+}
+
+/* A table that is too large for the group, or must begin again, is outdated. */
+bool
+tk_verify_group(TkVerifyRequest *request, const List *relids)
+{
+	static TkComparison members[TK_GROUP_MAX];
+	const List *planned = prepare_tables(request, relids);
+	int			n = list_length(planned);
+
+	for (int i = 0; i < n; i++)
+		members[i] = make_comparison(request, list_nth_oid(planned, i), NULL);
+	if (n == 0)
+		return true;
+	compare_tables(members, n);
+	for (TkComparison *c = members; c < members + n; c++)
+	{
+		c->outdated |= tk_has_old_definition(c) || needs_topic(c);
+		if (!c->outdated)
+			tk_store_result(tk_turn_to(c));
+		tk_progress.tables_done += !c->outdated;
+	}
+	CommitTransactionCommand();
+	for (const TkComparison *c = members; c < members + n; c++)
+	{
+		request->table = c->relid;
+		if (c->outdated && (tk_is_redefined() || !verify_table(request, c->relid, c)))
+			return false;
 	}
 	return true;
 }

@@ -17,6 +17,7 @@
 #include "server/runtime/process.h"
 #include "server/runtime/verify_progress.h"
 #include "verify/former_keys.h"
+#include "verify/group.h"
 #include "verify/placement.h"
 #include "verify/reading.h"
 #include "verify/tenants.h"
@@ -75,8 +76,13 @@ TkOffsets
 tk_find_topic_end(TkComparison *c)
 {
 	const TkOffsetRange *ranges;
+	TkOffsets	end = find_ranges(c, &ranges);
+	int64		offsets = 0;
 
-	return find_ranges(c, &ranges);
+	for (int i = 0; i < end.partitions; i++)
+		offsets += ranges[i].end - ranges[i].first;
+	tk_check_group_size(c, 0, 0, offsets);
+	return end;
 }
 
 /*

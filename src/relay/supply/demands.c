@@ -230,7 +230,7 @@ serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
 	for (int i = 0; i < demands.nrows && tk_bool_at(demands, i, 4); i++)
 	{
 		bytes += begin_supply(turn, pipeline->pipeline_id, demands, i);
-		if (!by_keys || bytes >= STEP_BYTES / 16)
+		if (!by_keys || bytes >= STEP_BYTES / 16 || tk_ms_until(deadline) == 0)
 			turn->pause_ms = 0;
 		if (bytes >= STEP_BYTES / 16 || tk_ms_until(deadline) == 0 || tk_await_read_rate() > 0)
 			return;

@@ -38,7 +38,8 @@ PG_FUNCTION_INFO_V1(tk_wait_for_snapshots);
 typedef struct Poll
 {
 	const char *pipeline;
-	Oid			relid;			/* invalid for all tables of the pipeline */
+	const List *relids;			/* NIL for all tables of the pipeline */
+	bool		awaits_notes;
 	XLogRecPtr	wanted_until;	/* rows that the pipeline wants from a relay's source count up to here */
 	bool		finished;
 	bool		has_warned;
@@ -75,19 +76,33 @@ warn_of_obstacle(Poll *poll, const List *awaited)
 	}
 }
 
+/* Returns the leaves of the awaited tables. */
+static List *
+list_leaves(const TkDefinition *d, const Poll *poll, const List *published)
+{
+	List	   *leaves = NIL;
+	const ListCell *lc;
+
+	foreach(lc, poll->relids)
+	{
+		List	   *own = tk_oids_in_set(tk_sent_leaves_of(d, lfirst_oid(lc)), published);
+
+		if (own == NIL && !tk_publishes_table(d, lfirst_oid(lc)))
+			ereport(ERROR,
+					(errcode(ERRCODE_UNDEFINED_OBJECT),
+					 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(lfirst_oid(lc)), d->name)));
+		leaves = list_concat(leaves, own);
+	}
+	return leaves;
+}
+
 static bool
 are_finished(const TkDefinition *d, Poll *poll)
 {
-	Oid			relid = poll->relid;
 	TkUnfinished found = tk_find_unfinished(d, tk_options_of(d));
-	List	   *wanted = OidIsValid(relid) ? tk_oids_in_set(tk_sent_leaves_of(d, relid), found.published) :
-	found.published;
+	List	   *wanted = poll->relids != NIL ? list_leaves(d, poll, found.published) : found.published;
 	List	   *awaited = list_concat(tk_oids_in_set(wanted, found.begun), tk_oids_in_set(wanted, found.expected));
 
-	if (OidIsValid(relid) && wanted == NIL && !tk_publishes_table(d, relid))
-		ereport(ERROR,
-				(errcode(ERRCODE_UNDEFINED_OBJECT),
-				 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(relid), d->name)));
 	if (tk_has_relay())
 		warn_of_obstacle(poll, awaited);
 	return awaited == NIL && found.untold == NIL;
@@ -103,11 +118,15 @@ has_wanted_rows(const TkDefinition *d, const Poll *poll)
 		3, {INT4OID, LSNOID, OIDARRAYOID}, NULL
 	};
 	Datum		values[3] = {Int32GetDatum(d->pipeline_id), LSNGetDatum(poll->wanted_until)};
+	List	   *leaves = NIL;
+	const ListCell *lc;
 	bool		found;
 
 	if (!tk_has_supplied_tables() && !tk_has_wanted_rows())
 		return false;
-	values[2] = tk_make_oid_array(OidIsValid(poll->relid) ? tk_sent_leaves_of(d, poll->relid) : NIL);
+	foreach(lc, poll->relids)
+		leaves = list_concat(leaves, tk_sent_leaves_of(d, lfirst_oid(lc)));
+	values[2] = tk_make_oid_array(leaves);
 	PushActiveSnapshot(GetLatestSnapshot());
 	found = XLogRecPtrIsInvalid(poll->wanted_until) || tk_execute(&find, values, NULL, true) > 0;
 	PopActiveSnapshot();
@@ -141,10 +160,9 @@ poll_snapshots(Poll *poll)
 	return poll->finished;
 }
 
-bool
-tk_await_snapshots(const char *name, Oid relid, int64 give_up)
+static bool
+await_snapshots(Poll poll, int64 give_up)
 {
-	Poll		poll = {.pipeline = name,.relid = relid};
 	int64		finished_us = 0;
 
 	for (;;)
@@ -154,15 +172,20 @@ tk_await_snapshots(const char *name, Oid relid, int64 give_up)
 		int64		ms = Max(POLL_MS, 10 * (tk_thread_cpu_us() - begun) / 1000);
 
 		/* This also fails if the pipeline has stopped.  What it sends meanwhile may ask for another snapshot. */
-		if (!tk_await_all_sent(name, give_up))
+		if (!tk_await_all_sent(poll.pipeline, give_up))
 			return false;
 		if (XLogRecPtrIsInvalid(poll.wanted_until))
+		{
 			poll.wanted_until = tk_wal_end();
+			if (!finished)
+				continue;
+		}
 		if (finished_us == 0 && finished && poll_snapshots(&poll))
 			finished_us = tk_now_us();
 
 		/* A new relay repeats a snapshot unless the notes at the source have its end. */
-		if (finished_us != 0 && (!tk_confirms_kafka() || tk_relay_notes_hook(finished_us) > TK_NOTES_PENDING))
+		if (finished_us != 0 &&
+			(!poll.awaits_notes || !tk_confirms_kafka() || tk_relay_notes_hook(finished_us) > TK_NOTES_PENDING))
 			return true;
 		if (give_up != 0 && (ms = Min(ms, tk_ms_until(give_up))) <= 0)
 			return false;
@@ -170,6 +193,22 @@ tk_await_snapshots(const char *name, Oid relid, int64 give_up)
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 	}
+}
+
+bool
+tk_await_snapshots(const char *name, Oid relid, int64 give_up)
+{
+	Poll		poll = {.pipeline = name,.relids = OidIsValid(relid) ? list_make1_oid(relid) : NIL,.awaits_notes = true};
+
+	return await_snapshots(poll, give_up);
+}
+
+void
+tk_await_table_snapshots(const char *name, const List *relids)
+{
+	Poll		poll = {.pipeline = name,.relids = relids};
+
+	(void) await_snapshots(poll, 0);
 }
 
 /* SQL: kafka.wait_for_snapshots(pipeline name, "table" regclass, timeout interval) returns boolean */

@@ -13,12 +13,12 @@ my $relay  = new_relay('relay', "client_min_messages = error\nmax_worker_process
 # Each schema has a pipeline with these options. A table whose name begins with "lost" gets a write that no record has.
 my %options = (
 	none  => { snapshot => 'none' },
-	fetch => { snapshot => 'none', toast => 'placeholder' },
+	fetched => { snapshot => 'none', toast => 'placeholder' },
 	cut   => { snapshot => 'none', cut_large_values => \1, topic_config => { 'max.message.bytes' => 20_000 } },
 	whole => { resend_history => \0 });
 my %tables = (
 	none  => [qw(doc vacuumed rewritten lost_update lost_delete lost_reinsert)],
-	fetch => ['doc'],
+	fetched => ['doc'],
 	cut   => ['doc'],
 	whole => [qw(expired expired_rewritten appended kept staged lost_append lost_insert lost_before_update lost_staged)]);
 my @tables = map { my $schema = $_; map { "$schema.$_" } @{ $tables{$schema} } } sort keys %tables;
@@ -72,7 +72,7 @@ SQL
 catch_up($relay);
 query($source, 'TRUNCATE whole.staged, whole.lost_staged; INSERT INTO whole.lost_staged VALUES (7)');
 catch_up($relay);
-query($relay, q(SELECT kafka.alter_pipeline('ex_fetch', '{"toast": "fetch"}')));
+query($relay, q(SELECT kafka.alter_pipeline('ex_fetched', '{"toast": "fetch"}')));
 query($relay, "SELECT kafka.dismiss_warnings('ex_$_')") foreach keys %options;
 like((consume('ex_none.none.doc'))[-1]{value}, qr/__debezium_unavailable_value/, 'a topic has only a placeholder');
 
@@ -112,7 +112,7 @@ is(list_warnings('appended|kept'),  '', 'updates and deletes that are not sent a
 is(list_warnings('[.]staged'),      '', 'a TRUNCATE that is not sent excuses the keys from before it');
 is(list_warnings('detached'),       '', '"resend_history": false excuses the rows of a detached partition');
 is(list_warnings('keyless'),        '', 'the user\'s word counts for a table without a key');
-is(list_warnings('^fetch'), 'fetch.doc rows_missing', 'a placeholder is not excused if its value would be fetched');
+is(list_warnings('^fetch'), 'fetched.doc rows_missing', 'a placeholder is not excused if its value would be fetched');
 is(list_warnings('^cut'),   'cut.doc rows_missing',   'a cut value is not excused');
 is(list_warnings('rewritten'), 'none.rewritten rows_missing, whole.expired_rewritten rewritten',
 	'an excuse removes no warning');
