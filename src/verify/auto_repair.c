@@ -60,6 +60,7 @@ static List *
 list_due_plans(int32 pipeline_id, int64 *next_us)
 {
 	List	   *due = NIL;
+	List	   *tried;
 	ListCell   *lc;
 
 	foreach(lc, tk_list_tables_to_repair(pipeline_id))
@@ -75,11 +76,11 @@ list_due_plans(int32 pipeline_id, int64 *next_us)
 			*next_us = Min(*next_us, tk_deadline_in(FAILED_LOOK_MS));
 	}
 	list_sort(due, compare_due_times);
-	foreach(lc, tk_list_silent_comparisons(pipeline_id))
+	foreach(lc, tk_list_silent_comparisons(pipeline_id, &tried))
 	{
 		TkRepairPlan plan = {.relid = lfirst_oid(lc),.is_silent = true};
 
-		plan.due_at = tk_has_tried_silent_comparison(plan.relid) ? GetCurrentTimestamp() : DT_NOBEGIN;
+		plan.due_at = tk_oid_set_has(tried, plan.relid) ? GetCurrentTimestamp() : DT_NOBEGIN;
 		due = lappend(due, memcpy(palloc(sizeof(plan)), &plan, sizeof(plan)));
 	}
 	return due;

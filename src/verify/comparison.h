@@ -81,7 +81,7 @@ typedef struct TkExcuses
 	bool		has_no_snapshot;	/* the topic was not meant to have all old rows */
 	bool		may_be_compacted;
 	bool		allows_placeholders;
-	int64		truncated_ms;	/* the time of a TRUNCATE that was not sent; 0: there is none */
+	bool		expects_stale_keys;
 } TkExcuses;
 
 /* What tenants.c knows of a topic whose keys have tags.  Tags are given as digests, like TkKeyDigest.tag. */

@@ -9,7 +9,10 @@
  *	other values than its row	no updates are sent.  Then a reported rewrite gives no warning either (sql/ddl/rules.c)
  *	a placeholder for a value	the same, or: the pipeline fetches no values, the record with the value was never sent
  *								or may be gone, and no value may have been cut, lost or rewritten
- *	a record, and no row		no deletes are sent, or the record is older than a TRUNCATE that was not sent
+ *	a record, and no row		no deletes are sent
+ *
+ * Stale keys are also expected after a dropped partition, and while the warning "truncated" stands or is ignored.
+ * They are counted all the same, because silent.c reports them if rows differ too.
  *
  * Nothing excuses a row whose last record is a delete, is damaged or has a cut value.  A row that was left out as
  * undeliverable is missing too.  If an UPDATE that isn't sent changes a key, or moves a row across the table's filter,
@@ -19,10 +22,6 @@
  * form of a delete is read as one.  An excused key is passed on to no further round.  No warning is settled for it.
  */
 #include "postgres.h"
-
-#include "catalog/pg_class.h"
-#include "utils/lsyscache.h"
-#include "utils/timestamp.h"
 
 #include "protocol/pipeline.h"
 #include "server/catalog/snapshot_state.h"
@@ -47,21 +46,14 @@ has_cancelled_snapshot(const TkComparison *c)
 	return false;
 }
 
-/*
- * Returns the time of the latest TRUNCATE that was not sent, like a record's timestamp, or 0.  A record doesn't name
- * its leaf, so a table with partitions or children gets no such excuse.
- */
-static int64
-find_unsent_truncate(const TkComparison *c)
+/* Has the table lost rows whose keys were meant to stay, or may it have had a TRUNCATE that was not sent? */
+static bool
+expects_stale_keys(const TkComparison *c)
 {
-	const TkDefinition *d = tk_pipeline->definition;
-	List	   *warnings = tk_list_warnings(d, "table", c->relid, TK_WARNING_BIT(TK_WARNING_TRUNCATED));
-	TimestampTz latest;
+	const TkTableEntry *entry = tk_load_table_entry(tk_pipeline->definition, c->relid);
+	uint64		kinds = c->warned_kinds | (entry != NULL ? entry->ignored_warnings : 0);
 
-	if (warnings == NIL || !equal(tk_sent_leaves_of(d, c->relid), list_make1_oid(c->relid)))
-		return 0;
-	latest = DatumGetTimestampTz(tk_get_value(linitial(warnings), "latest"));
-	return latest / 1000 + (int64) (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * SECS_PER_DAY * 1000;
+	return c->seen_kept_keys != NIL || (kinds & TK_WARNING_BIT(TK_WARNING_TRUNCATED)) != 0;
 }
 
 /* The pipeline fetches values for a topic that it knows to be compacted (decode/missing.c). */
@@ -77,7 +69,7 @@ tk_choose_excuses(TkComparison *c, bool may_be_rewritten)
 	excuses->may_be_compacted = is_compacted || topic == NULL || tk_is_null(topic, "compacted");
 	excuses->allows_placeholders = (toast == TK_TOAST_PLACEHOLDER || (toast == TK_TOAST_DEFAULT && !is_compacted)) &&
 		!may_be_rewritten && (c->warned_kinds & TK_WARNING_BIT(TK_WARNING_VALUE_MISSING)) == 0;
-	excuses->truncated_ms = find_unsent_truncate(c);
+	excuses->expects_stale_keys = expects_stale_keys(c);
 }
 
 static bool
@@ -106,7 +98,7 @@ tk_is_excused(const TkComparison *c, const TkItem *row, const TkItem *last)
 	if (!tk_is_silent(c->request))
 		return false;
 	if (row == NULL)
-		return (c->operations & TK_OP_DELETE) == 0 || (last != NULL && last->stamp.timestamp < c->excuses.truncated_ms);
+		return (c->operations & TK_OP_DELETE) == 0;
 	if (last == NULL)
 		return c->excuses.has_no_snapshot || c->lost_records;
 	return row->kind == TK_ITEM_ROW && last->kind == TK_ITEM_RECORD && are_values_excused(c, row, last);

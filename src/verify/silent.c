@@ -133,11 +133,12 @@ is_in_doubt(Oid relid)
 }
 
 List *
-tk_list_silent_comparisons(int32 pipeline_id)
+tk_list_silent_comparisons(int32 pipeline_id, List **tried)
 {
 	List	   *tables = NIL;
 	ListCell   *lc;
 
+	*tried = NIL;
 	if (!OidIsValid(tk_own_table(REQUESTS)))
 		return NIL;
 	foreach(lc, tk_find_rows(REQUESTS, TK_CELLS(TK_OF_PIPELINE(pipeline_id))))
@@ -148,7 +149,10 @@ tk_list_silent_comparisons(int32 pipeline_id)
 			tables = lappend_oid(tables, relid);
 		else
 			(void) tk_delete_row(lfirst(lc));
+		if (ATTEMPTS_OF(lfirst(lc)) > 0)
+			*tried = lappend_oid(*tried, relid);
 	}
+	*tried = tk_make_oid_set(*tried);
 	return tk_make_oid_set(tables);
 }
 
@@ -222,19 +226,6 @@ tk_fail_silent_comparison(Oid relid, const char *why)
 }
 
 bool
-tk_has_tried_silent_comparison(Oid relid)
-{
-	ListCell   *lc;
-
-	foreach(lc, find_requests(relid))
-	{
-		if (ATTEMPTS_OF(lfirst(lc)) > 0)
-			return true;
-	}
-	return false;
-}
-
-bool
 tk_begin_silent_comparison(Oid relid)
 {
 	int			attempts = 0;
@@ -284,7 +275,7 @@ tk_end_silent_comparison(const TkComparison *c)
 	if (c->no_verdict != NULL && (has_new_file || c->round > 0))
 		conclude(c->relid, TK_WARNING_ROWS_MISSING,
 				 psprintf("may lack rows or values, because it can't be compared: %s", c->no_verdict));
-	else if (keys[TK_FOUND_STALE] > 0 && (lacks_rows || c->seen_kept_keys == NIL))
+	else if (keys[TK_FOUND_STALE] > 0 && (lacks_rows || !c->excuses.expects_stale_keys))
 		conclude(c->relid, TK_WARNING_SKIPPED, "lacks deletes, and maybe rows or values");
 	else if (has_new_file && !tk_pipeline->options->resend_history && lacks_rows && keys[TK_FOUND_MISSING] == 0)
 		conclude(c->relid, TK_WARNING_REWRITTEN, "lacks values");

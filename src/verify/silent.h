@@ -27,11 +27,11 @@ typedef enum TkTrust
 extern void tk_request_silent_comparison(Oid relid, bool keeps_keys, TkTrust trust);
 extern void tk_start_silent_comparisons(void);
 
-/* The rest is for the repairer, and needs SPI.  This returns the set of the sent tables that have requests. */
-extern List *tk_list_silent_comparisons(int32 pipeline_id);
-
-/* Has an earlier attempt to compare the table ended without a conclusion? */
-extern bool tk_has_tried_silent_comparison(Oid relid);
+/*
+ * The rest is for the repairer, and needs SPI.  This returns the set of the sent tables that have requests.  The set
+ * *tried has those whose comparison has begun before.  Only this function works before the pipeline is loaded.
+ */
+extern List *tk_list_silent_comparisons(int32 pipeline_id, List **tried);
 
 /* Returns whether the table is to be compared.  The caller must commit first. */
 extern bool tk_begin_silent_comparison(Oid relid);

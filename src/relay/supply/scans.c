@@ -66,6 +66,7 @@ typedef struct Step
 
 static MemoryContext context;
 static TkSource *source;		/* NULL: none yet */
+static const TkRelay *relay;	/* as it was when that connection was made */
 static LOCKTAG turn;
 
 static void
@@ -122,20 +123,28 @@ keep_text(char **kept, const char *text)
 	*kept = text != NULL ? MemoryContextStrdup(context, text) : NULL;
 }
 
+static void
+connect_to_source(void)
+{
+	MemoryContext caller = MemoryContextSwitchTo(context);
+
+	relay = tk_load_relay();
+	if (relay == NULL || relay->conninfo == NULL)
+		tk_raise_changed();
+	source = tk_connect_source(relay->conninfo, false, NULL);
+	MemoryContextSwitchTo(caller);
+}
+
 static TkRead
 prepare_read(const TkSourceScan *scan)
 {
-	const TkRelay *relay = tk_load_relay();
-	List	   *copies = relay != NULL ? tk_list_readable(relay, psprintf("\"table\" = %u::oid", scan->leaf)) : NIL;
 	TkRead		read = {.step = "read",.plan = scan->cursor->plan,.gaps = scan->cursor->gaps};
-	MemoryContext caller;
+	List	   *copies;
 
-	if (copies == NIL || relay->conninfo == NULL)
-		tk_raise_changed();
-	caller = MemoryContextSwitchTo(context);
 	if (!tk_is_source_open(source))
-		source = tk_connect_source(relay->conninfo, false, NULL);
-	MemoryContextSwitchTo(caller);
+		connect_to_source();
+	if ((copies = tk_list_readable(relay, psprintf("\"table\" = %u::oid", scan->leaf))) == NIL)
+		tk_raise_changed();
 	read.doubt = linitial(copies);
 	read.source = source;
 	return read;

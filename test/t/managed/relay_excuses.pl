@@ -12,12 +12,12 @@ my $relay  = new_relay('relay', "client_min_messages = error\nmax_worker_process
 
 # Each schema has a pipeline with these options. A table whose name begins with "lost" gets a write that no record has.
 my %options = (
-	none  => { snapshot => 'none' },
+	unsent  => { snapshot => 'none' },
 	fetched => { snapshot => 'none', toast => 'placeholder' },
 	cut   => { snapshot => 'none', cut_large_values => \1, topic_config => { 'max.message.bytes' => 20_000 } },
 	whole => { resend_history => \0 });
 my %tables = (
-	none  => [qw(doc vacuumed rewritten lost_update lost_delete lost_reinsert)],
+	unsent  => [qw(doc vacuumed rewritten lost_update lost_delete lost_reinsert)],
 	fetched => ['doc'],
 	cut   => ['doc'],
 	whole => [qw(expired expired_rewritten appended kept staged lost_append lost_insert lost_before_update lost_staged)]);
@@ -57,6 +57,7 @@ create_pipeline($relay, "ex_$_", options => { %{ $options{$_} }, include => "$_\
   foreach sort keys %options;
 query($relay, "SELECT kafka.set_table('ex_whole', 'whole.$_->[0]', '$_->[1]')")
   foreach [ appended => '{"operations": ["insert", "delete"]}' ], [ lost_append => '{"operations": "insert"}' ],
+  (map { [ $_ => '{"ignore_warnings": ["truncated"]}' ] } qw(staged lost_staged)),
   [ kept => '{"operations": ["insert", "update"]}' ];
 catch_up($relay);
 KafkaRequest::empty_partition(broker(), "ex_whole.whole.$_") == 0 or die "the records of $_ stay"
@@ -65,63 +66,63 @@ KafkaRequest::empty_partition(broker(), "ex_whole.whole.$_") == 0 or die "the re
 # Row 1 gets a record with a placeholder.
 query($source, join '; ', map { "UPDATE $_ SET v = 1 WHERE id = 1" } @tables);
 query($source, <<'SQL');
-DELETE FROM none.lost_reinsert WHERE id = 2; DELETE FROM whole.kept WHERE id = 2;
+DELETE FROM unsent.lost_reinsert WHERE id = 2; DELETE FROM whole.kept WHERE id = 2;
 INSERT INTO cut.doc VALUES (4, 0, (SELECT string_agg(md5(g::text), '') FROM generate_series(1, 2000) g));
-ALTER TABLE whole.log DETACH PARTITION whole.detached
+TRUNCATE whole.staged, whole.lost_staged; ALTER TABLE whole.log DETACH PARTITION whole.detached
 SQL
-catch_up($relay);
-query($source, 'TRUNCATE whole.staged, whole.lost_staged; INSERT INTO whole.lost_staged VALUES (7)');
 catch_up($relay);
 query($relay, q(SELECT kafka.alter_pipeline('ex_fetched', '{"toast": "fetch"}')));
 query($relay, "SELECT kafka.dismiss_warnings('ex_$_')") foreach keys %options;
-like((consume('ex_none.none.doc'))[-1]{value}, qr/__debezium_unavailable_value/, 'a topic has only a placeholder');
+is(join(' ', map { value($_)->{after}{doc} } consume('ex_unsent.unsent.doc')), '__debezium_unavailable_value',
+	'a topic has only a placeholder');
 
 #
 # A new file, of which the catalog proves less or more
 #
 migrate_unreported($source, "ALTER TABLE $_ ALTER doc TYPE text USING upper(doc)")
-  foreach qw(none.rewritten whole.expired_rewritten);
+  foreach qw(unsent.rewritten whole.expired_rewritten);
 my $holder = open_session($relay);
 $holder->($_) foreach 'BEGIN', 'LOCK kafka.relay_table';
-$source->safe_psql('postgres', $_) foreach 'VACUUM FULL none.vacuumed', 'ALTER TABLE none.vacuumed ADD note int';
+$source->safe_psql('postgres', $_) foreach 'VACUUM FULL unsent.vacuumed', 'ALTER TABLE unsent.vacuumed ADD note int';
 $holder->('COMMIT');
 wait_until { list_warnings('rewritten') =~ /,/ } 'the survey';
-is(list_warnings('rewritten'), 'none.rewritten rows_missing, whole.expired_rewritten rewritten',
+is(list_warnings('rewritten'), 'unsent.rewritten rows_missing, whole.expired_rewritten rewritten',
 	'a placeholder is not excused if its value may have been rewritten');
-is(query($relay, q(SELECT description ? 'old_toasted' FROM kafka.relay_table WHERE "table" = 'none.vacuumed'::regclass))
+is(query($relay, q(SELECT description ? 'old_toasted' FROM kafka.relay_table WHERE "table" = 'unsent.vacuumed'::regclass))
 	  . '; ' . list_warnings('vacuumed'), 't; ', 'a placeholder is excused if a doubted file has the old TOAST table');
 
 #
 # The comparison for which the user vouches, as after an upgrade
 #
 write_unpublished(<<'SQL');
-UPDATE none.lost_update SET v = 2 WHERE id = 1; DELETE FROM none.lost_delete WHERE id = 1;
-INSERT INTO none.lost_reinsert VALUES (2); INSERT INTO whole.lost_append VALUES (4);
-INSERT INTO whole.lost_insert VALUES (4); DELETE FROM whole.lost_staged;
+UPDATE unsent.lost_update SET v = 2 WHERE id = 1; DELETE FROM unsent.lost_delete WHERE id = 1;
+INSERT INTO unsent.lost_reinsert VALUES (2); INSERT INTO whole.lost_append VALUES (4);
+INSERT INTO whole.lost_insert VALUES (4); INSERT INTO whole.lost_staged VALUES (4);
 INSERT INTO whole.lost_before_update VALUES (4, 0, repeat('x', 3000))
 SQL
 query($source, 'UPDATE whole.lost_before_update SET v = 1 WHERE id = 4');
 is(list_warnings('lost'), '', 'the relay has not noticed the lost writes');
-my $records = () = map { consume("ex_none.none.$_") } @{ $tables{none} };
+my $records = () = map { consume("ex_unsent.unsent.$_") } @{ $tables{unsent} };
 query($relay, q(INSERT INTO kafka.relay_comparison SELECT pipeline_id, "table", 0, 2 FROM kafka.pipeline, kafka.relay_table
 	WHERE name = 'ex_' || split_part("table"::text, '.', 1) AND "table"::text !~ 'log'));
 
-is(list_warnings('^none.doc'),      '', '"snapshot": "none" excuses old rows and placeholders');
+is(list_warnings('^unsent.doc'),      '', '"snapshot": "none" excuses old rows and placeholders');
 is(list_warnings('expired$'),       '', 'retention excuses old rows and placeholders');
 is(list_warnings('appended|kept'),  '', 'updates and deletes that are not sent are excused');
-is(list_warnings('[.]staged'),      '', 'a TRUNCATE that is not sent excuses the keys from before it');
+is(list_warnings('[.]staged'),      '', 'an ignored TRUNCATE excuses stale keys');
 is(list_warnings('detached'),       '', '"resend_history": false excuses the rows of a detached partition');
 is(list_warnings('keyless'),        '', 'the user\'s word counts for a table without a key');
 is(list_warnings('^fetch'), 'fetched.doc rows_missing', 'a placeholder is not excused if its value would be fetched');
 is(list_warnings('^cut'),   'cut.doc rows_missing',   'a cut value is not excused');
-is(list_warnings('rewritten'), 'none.rewritten rows_missing, whole.expired_rewritten rewritten',
+is(list_warnings('rewritten'), 'unsent.rewritten rows_missing, whole.expired_rewritten rewritten',
 	'an excuse removes no warning');
-is(list_warnings('none.lost'), 'none.lost_delete skipped, none.lost_reinsert rows_missing, none.lost_update rows_missing',
+is(list_warnings('unsent.lost'),
+	'unsent.lost_delete skipped, unsent.lost_reinsert rows_missing, unsent.lost_update rows_missing',
 	'lost writes are found beside placeholders and rows that were never sent');
 is(list_warnings('whole.lost'),
 	join(', ', (map { "whole.lost_$_ rows_missing" } qw(append before_update insert)), 'whole.lost_staged skipped'),
 	'lost writes are found beside unsent updates and truncates, and a placeholder needs a reason');
-is(scalar(() = map { consume("ex_none.none.$_") } @{ $tables{none} }), $records, 'the comparisons have sent nothing');
+is(scalar(() = map { consume("ex_unsent.unsent.$_") } @{ $tables{unsent} }), $records, 'the comparisons have sent nothing');
 
 $_->stop foreach $relay, $source;
 done_testing();
