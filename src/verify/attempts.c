@@ -18,7 +18,6 @@
 #include "protocol/pipeline.h"
 #include "server/failpoint.h"
 #include "verify/attempts.h"
-#include "verify/group.h"
 
 /* The delay after the first failure.  Each further failure makes it four times as long. */
 #define RETRY_FIRST_MS 10000

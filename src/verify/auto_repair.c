@@ -26,7 +26,6 @@
 #include "verify/attempts.h"
 #include "verify/auto_repair.h"
 #include "verify/give_way.h"
-#include "verify/group.h"
 #include "verify/silent.h"
 #include "verify/tables.h"
 

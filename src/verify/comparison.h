@@ -29,6 +29,9 @@
 #include "server/runtime/verification.h"
 #include "verify/items.h"
 
+/* The most tables that are compared as a group */
+#define TK_GROUP_MAX 64
+
 /* An offset for each partition.  Partitions that were added later count as 0. */
 typedef struct TkOffsets
 {

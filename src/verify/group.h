@@ -7,8 +7,6 @@
 
 #include "verify/comparison.h"
 
-#define TK_GROUP_MAX 64
-
 /* Returns false if the comparison is outdated, or can have no verdict. */
 extern bool tk_can_go_on(TkComparison *c);
 

@@ -22,7 +22,7 @@
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
 #include "server/runtime/process.h"
-#include "verify/group.h"
+#include "verify/comparison.h"
 #include "verify/reading.h"
 
 #define ANSWER_MS 30000

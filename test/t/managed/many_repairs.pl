@@ -59,7 +59,8 @@ foreach my $schema (qw(unstored direct))
 	is(scalar(() = consume("$pipeline.$schema.t$tenants")), 40, "$schema: each row has come once more");
 	is_mirrored($node, "$pipeline.$schema.t2", "TABLE $schema.t2", "$schema: a topic has the new column");
 	next unless is_check_all();
-	diag sprintf '%s: snapshots %.1f s, repairs %.1f s, ratio %.1f', $schema, $snapshots, $repairs, $repairs / $snapshots;
+	diag sprintf '%s: snapshots %.1f s, repairs %.1f s, ratio %.1f', $schema, $snapshots, $repairs,
+	  $repairs / $snapshots;
 	cmp_ok($repairs / $snapshots, '<=', 5, "$schema: the repairs take at most five times as long as the snapshots");
 }
 
@@ -80,7 +81,8 @@ ALTER TABLE direct.large ALTER id TYPE int USING id + 100;
 SELECT kafka.alter_pipeline('many_direct', '{"auto_repair": "all"}');
 SQL
 warnings_become($relay, '', 'a group with stale keys, a new key and a large table is repaired');
-is_mirrored($relay, "many_direct.direct.$_", "TABLE direct.$_", "the topic of $_ equals its table") foreach qw(t1 t2 t3 large);
+is_mirrored($relay, "many_direct.direct.$_", "TABLE direct.$_", "the topic of $_ equals its table")
+  foreach qw(t1 t2 t3 large);
 
 # A locked table ends its group. The other members are then repaired alone, while the lock lasts.
 my $log = -s $relay->logfile;

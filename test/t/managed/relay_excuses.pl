@@ -20,15 +20,18 @@ my %tables = (
 	unsent  => [qw(doc vacuumed rewritten lost_update lost_delete lost_reinsert)],
 	fetched => ['doc'],
 	cut   => ['doc'],
-	whole => [qw(expired expired_rewritten appended kept staged lost_append lost_insert lost_before_update lost_staged)]);
+	whole => [qw(expired expired_rewritten appended kept staged lost_append lost_insert lost_before_update
+		  lost_staged)]);
 my @tables = map { my $schema = $_; map { "$schema.$_" } @{ $tables{$schema} } } sort keys %tables;
 
 # Runs statements whose changes the source doesn't publish.
 sub write_unpublished
 {
 	my ($sql) = @_;
-	my $alter = query($source, q(SELECT string_agg(format('ALTER PUBLICATION %I SET (publish = ''<insert%s, truncate>'')',
-		pubname, CASE WHEN pubupdate THEN ', update, delete' END), '; ') FROM pg_publication));
+	my $alter = query($source, <<'SQL');
+SELECT string_agg(format('ALTER PUBLICATION %I SET (publish = ''<insert%s, truncate>'')', pubname,
+	CASE WHEN pubupdate THEN ', update, delete' END), '; ') FROM pg_publication
+SQL
 
 	migrate_unreported($source, join '; ', $alter =~ s/<.*?>//gr, $sql, $alter =~ s/[<>]//gr);
 	return;
@@ -88,8 +91,9 @@ $holder->('COMMIT');
 wait_until { list_warnings('rewritten') =~ /,/ } 'the survey';
 is(list_warnings('rewritten'), 'unsent.rewritten rows_missing, whole.expired_rewritten rewritten',
 	'a placeholder is not excused if its value may have been rewritten');
-is(query($relay, q(SELECT description ? 'old_toasted' FROM kafka.relay_table WHERE "table" = 'unsent.vacuumed'::regclass))
-	  . '; ' . list_warnings('vacuumed'), 't; ', 'a placeholder is excused if a doubted file has the old TOAST table');
+is(query($relay, q(SELECT "table" FROM kafka.relay_table WHERE description ? 'old_toasted')), 'unsent.vacuumed',
+	'a new column right after VACUUM FULL leaves a doubt, but not about TOASTed values');
+is(list_warnings('vacuumed'), '', 'a placeholder is excused if the new file has the old TOAST table');
 
 #
 # The comparison for which the user vouches, as after an upgrade
@@ -103,8 +107,10 @@ SQL
 query($source, 'UPDATE whole.lost_before_update SET v = 1 WHERE id = 4');
 is(list_warnings('lost'), '', 'the relay has not noticed the lost writes');
 my $records = () = map { consume("ex_unsent.unsent.$_") } @{ $tables{unsent} };
-query($relay, q(INSERT INTO kafka.relay_comparison SELECT pipeline_id, "table", 0, 2 FROM kafka.pipeline, kafka.relay_table
-	WHERE name = 'ex_' || split_part("table"::text, '.', 1) AND "table"::text !~ 'log'));
+query($relay, <<'SQL');    # 2 is TK_TRUST_USER.
+INSERT INTO kafka.relay_comparison SELECT pipeline_id, "table", 0, 2 FROM kafka.pipeline, kafka.relay_table
+WHERE name = 'ex_' || split_part("table"::text, '.', 1) AND "table"::text !~ 'log'
+SQL
 
 is(list_warnings('^unsent.doc'),      '', '"snapshot": "none" excuses old rows and placeholders');
 is(list_warnings('expired$'),       '', 'retention excuses old rows and placeholders');
@@ -122,7 +128,8 @@ is(list_warnings('unsent.lost'),
 is(list_warnings('whole.lost'),
 	join(', ', (map { "whole.lost_$_ rows_missing" } qw(append before_update insert)), 'whole.lost_staged skipped'),
 	'lost writes are found beside unsent updates and truncates, and a placeholder needs a reason');
-is(scalar(() = map { consume("ex_unsent.unsent.$_") } @{ $tables{unsent} }), $records, 'the comparisons have sent nothing');
+is(scalar(() = map { consume("ex_unsent.unsent.$_") } @{ $tables{unsent} }), $records,
+	'the comparisons have sent nothing');
 
 $_->stop foreach $relay, $source;
 done_testing();
