@@ -15,6 +15,21 @@ ALTER TABLE kafka.relay ADD relies_on_disk boolean NOT NULL DEFAULT false;
 ALTER TABLE kafka.relay_wanted ADD is_in_slot boolean;
 ALTER TABLE kafka.relay ADD wanted_passed pg_lsn NOT NULL DEFAULT '0/0';
 
+-- The note of release_source(), until resync_relay() (src/relay/receiver/upgrade.sql)
+ALTER TABLE kafka.relay ADD released jsonb;
+
+CREATE PROCEDURE kafka.release_source(relay name) AS 'MODULE_PATHNAME', 'tk_release_source' LANGUAGE C;
+COMMENT ON PROCEDURE kafka.release_source(name) IS
+'waits until Kafka has all changes of a relay''s source, and drops the slot there, for an upgrade';
+
+-- "unchanged" has no default, because a call with one argument would be ambiguous.
+CREATE PROCEDURE kafka.resync_relay(relay name, unchanged boolean) AS 'MODULE_PATHNAME', 'tk_resync_relay' LANGUAGE C;
+COMMENT ON PROCEDURE kafka.resync_relay(name, boolean) IS
+'gives a released relay a new slot at the source; "unchanged" vouches that nobody has written there';
+
+-- What is known of a table that is to be compared: a TkTrust of src/verify/silent.h
+ALTER TABLE kafka.relay_comparison ADD trust integer;
+
 -- The image asks this before it creates a relay, because an adoption brings the lost pipeline's names in Kafka.
 CREATE FUNCTION kafka.relay_finds_lost(relay name, source text) RETURNS boolean
 AS 'MODULE_PATHNAME', 'tk_relay_finds_lost' LANGUAGE C STRICT SET search_path = pg_catalog, pg_temp;
@@ -651,7 +666,8 @@ BEGIN
 	END IF;
 	PERFORM kafka.relay_doubt(ARRAY[known."table"], d.why, kafka.relay_difference(d.difference), kind => d.kind)
 	WHERE d.why IS NOT NULL;
-	notes := notes || kafka.relay_note_rewrite(known, received, is_late, d.why);
+	notes := notes || kafka.relay_note_rewrite(known, received, is_late, d.why)
+		|| kafka.relay_note_old_toasted(known, received);
 	PERFORM kafka.relay_store_description(known, received, notes, plan.obstacle, plan.hint);
 	PERFORM kafka.relay_follow_root(known, received) WHERE received ? 'bound' AND NOT is_new;
 	PERFORM kafka.relay_request_first_rows(known."table")
@@ -822,6 +838,20 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_note_file(jsonb) IS 'internal: what tells a VACUUM FULL from a rewrite';
 REVOKE ALL ON FUNCTION kafka.relay_note_file(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_note_old_toasted(known kafka.relay_table, received jsonb) RETURNS jsonb
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN coalesce((
+		SELECT jsonb_build_object('old_toasted', t.doubts) FROM kafka.relay_table t
+		WHERE t."table" = known."table" AND t.doubt IS NOT NULL AND t.doubt_kind = 'new_file'
+			AND (known.doubt IS NULL OR known.description -> 'old_toasted' = to_jsonb(known.doubts))
+			AND (kafka.relay_keeps_values(known.description, received)
+				OR (received -> 'toast' = known.description -> 'toast' AND NOT received ? 'repeatable'))), '{}');
+END $$;
+COMMENT ON FUNCTION kafka.relay_note_old_toasted(kafka.relay_table, jsonb) IS
+'internal: the note that a new file has the old TOASTed values';
+REVOKE ALL ON FUNCTION kafka.relay_note_old_toasted(kafka.relay_table, jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_note_rewrite(known kafka.relay_table, received jsonb, is_late boolean, why text)
 RETURNS jsonb LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
