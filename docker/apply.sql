@@ -282,7 +282,7 @@ SELECT :'relay_options' || CASE :'adopt' WHEN 'true' THEN jsonb '{"adopt": true}
 	\if :differs
 		CALL kafka.alter_relay(:'name', options => :'change', source => (pg_temp.get_wanted()).source,
 			include => :'include', exclude => :'exclude');
-		SELECT FROM kafka.wait_for_relay(:'name', '30s') \gset
+		SELECT count(kafka.wait_for_relay(name, '30s')) AS waited FROM kafka.relay WHERE released IS NULL \gset
 	\endif
 	CALL pg_temp.remember('options_of_relay', :'relay_options');
 

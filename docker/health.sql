@@ -1,5 +1,5 @@
 -- "kafka-relay health": prints "healthy" or "unhealthy", and then the states.  A relay that is "copying" mends a table
--- after a migration, and needs no help.
+-- after a migration, and needs no help.  A released relay waits for the user, and needs no restart.
 
 SET statement_timeout = '10s';
 
@@ -15,8 +15,9 @@ SET statement_timeout = '10s';
 		SELECT false, 'there is no relay with a pipeline of its name'
 		WHERE NOT EXISTS (SELECT FROM kafka.relays JOIN kafka.pipelines ON pipeline = relay)
 		UNION ALL
-		SELECT state IN ('running', 'copying'), concat_ws(': ', format('relay "%s"', relay), state, reason, hint)
-		FROM kafka.relays
+		SELECT state IN ('running', 'copying') OR (state = 'stopped' AND to_jsonb(r) -> 'released' <> 'null' IS TRUE),
+			concat_ws(': ', format('relay "%s"', relay), state, reason, hint)
+		FROM kafka.relays, kafka.relay r
 		UNION ALL
 		SELECT state = 'running', concat_ws(': ', format('pipeline "%s"', pipeline), state, reason, hint)
 		FROM kafka.pipelines)

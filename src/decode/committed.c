@@ -78,7 +78,10 @@ note_commit_record(XLogReaderState *record, bool prepared)
 	if (relayed != NULL && XLogRecGetOrigin(record) == relayed->origin && !XLogRecPtrIsInvalid(commit.origin_lsn) &&
 		record->ReadRecPtr >= tk_current_checkpoint->start_lsn)
 	{
-		relayed->source_lsn = Max(commit.origin_lsn, tk_find_sent_position(record->ReadRecPtr));
+		XLogRecPtr	position = Max(commit.origin_lsn, tk_find_sent_position(record->ReadRecPtr));
+
+		relayed->went_back |= position < relayed->source_lsn;
+		relayed->source_lsn = position;
 		relayed->commit_end = record->EndRecPtr;
 	}
 }

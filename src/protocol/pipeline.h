@@ -13,13 +13,14 @@
 #include "protocol/checkpoint.h"
 #include "protocol/recovery.h"
 
-/* What a relay's pipeline knows of the source: see worker/relayed.c.  The first three fields change as it runs. */
+/* What a relay's pipeline knows of the source: see worker/relayed.c.  The first four fields change as it runs. */
 typedef struct TkRelayed
 {
 	uint64_t	source_lsn;		/* this field and the next are as in TkProgress, for the WAL that was read */
 	uint64_t	highest_lsn;
 	uint64_t	commit_end;		/* of the last relayed transaction in that WAL */
-	uint32_t	origin;			/* of such transactions */
+	bool		went_back;		/* source_lsn is lower than in the progress record, as after an upgrade */
+	uint32_t	origin;			/* of relayed transactions */
 	uint64_t	sent_lsn;		/* a lost pipeline has sent the source's transactions up to here */
 	bool		inherits;		/* that position has yet to be stored */
 	bool		confirms;		/* the relay has "confirm": "kafka" */

@@ -94,16 +94,24 @@ tk_store_conninfo(const TkRelay *relay, const char *conninfo)
 	CommandCounterIncrement();
 }
 
-static void
-stop_subscription(const TkRelay *relay)
+void
+tk_stop_subscription(const TkRelay *relay)
 {
 	(void) tk_relay_query(psprintf("ALTER SUBSCRIPTION %s DISABLE", relay->prefix), TK_NO_ARGS);
 	tk_relay_commit();
 	tk_stop_apply_worker(relay->subscription);
 }
 
-static void
-subscribe_to_messages(const TkRelay *relay, bool applies)
+void
+tk_start_subscription(const TkRelay *relay)
+{
+	(void) tk_relay_query(psprintf("ALTER SUBSCRIPTION %s ENABLE", relay->prefix), TK_NO_ARGS);
+	tk_hasten_apply_worker(relay->subscription);
+	tk_relay_commit();
+}
+
+void
+tk_subscribe_to_messages(const TkRelay *relay, bool applies)
 {
 	(void) tk_relay_query("SELECT kafka.relay_subscribe(($1 || '.message')::regclass, $2::boolean)",
 						  TK_ARGS(relay->prefix, applies ? "true" : "false"));
@@ -123,7 +131,7 @@ detach_copies(const TkRelay *relay)
 {
 	if (!has_own_schema(relay))
 		(void) tk_relay_query(psprintf(CREATE_OWN_SCHEMA, relay->prefix), TK_NO_ARGS);
-	subscribe_to_messages(relay, false);
+	tk_subscribe_to_messages(relay, false);
 	(void) tk_relay_query("DELETE FROM kafka.relay_table WHERE NOT EXISTS (SELECT FROM pg_class "
 						  "WHERE oid = \"table\"); "
 						  "DELETE FROM kafka.relay_type WHERE NOT EXISTS (SELECT FROM pg_type t WHERE t.oid = type); "
@@ -222,7 +230,7 @@ begin_stream_at(const TkRelay *relay, XLogRecPtr start)
 {
 	(void) tk_relay_query("SELECT pg_replication_origin_advance('pg_' || $1, $2::pg_lsn)",
 						  TK_ARGS(psprintf("%u", relay->subscription), psprintf(TK_LSN, LSN_FORMAT_ARGS(start))));
-	subscribe_to_messages(relay, true);
+	tk_subscribe_to_messages(relay, true);
 }
 
 /* The workers also learn the subscription's origin anew. */
@@ -281,9 +289,19 @@ distrust_unsettled_tables(void)
 						  "GROUP BY 1 HAVING NOT bool_or(note ?| '{unfinished, doubted}'))", TK_NO_ARGS);
 }
 
+/* If the lost relay has released its source, this one is released too.  A catalog before version 1.7 can't be. */
+static bool
+inherit_release(const TkRelay *relay, const char *notes)
+{
+	return strverscmp(relay->version, "1.7") >= 0 &&
+		tk_relay_query("UPDATE kafka.relay SET released = n -> 'note' FROM jsonb_array_elements($1::jsonb) n "
+					   "WHERE n #>> '{note, is}' = 'released' AND NOT n ? 'until' RETURNING true",
+					   TK_ARGS(notes)).nrows > 0;
+}
+
 /*
  * The supervisor enables the subscription when the pipelines exist.  A slot that is lost, or whose publications are, is
- * made anew.
+ * made anew.  A released source gets no slot.
  */
 void
 tk_adopt_relay(const TkRelay *relay)
@@ -295,6 +313,8 @@ tk_adopt_relay(const TkRelay *relay)
 	bool		has_slot = tk_bool_at(tk_ask_source(source, relay, "SELECT " TK_HAS_PUBLICATIONS, TK_NO_ARGS), 0, 0);
 	TkTextRows	lost;
 	TkTextRows	shapes;
+	const char *notes;
+	bool		is_released;
 	XLogRecPtr	described;
 	XLogRecPtr	start;
 
@@ -303,25 +323,31 @@ tk_adopt_relay(const TkRelay *relay)
 	tk_install_at_source(source, relay);
 	detach_copies(relay);
 	lost = tk_ask_source(source, relay, "SELECT * FROM kafka_relay_NAME.adopt($1)", TK_ARGS(relay->id));
-	has_slot = has_slot && tk_text_at(lost, 0, 0) != NULL;
-	described = has_slot ? tk_read_present_catalog(relay, creator, source) : replace_lost_slot(relay, creator, source);
+	notes = tk_text_at(lost, 0, 1);
+	is_released = inherit_release(relay, notes);
+	has_slot = has_slot && !is_released && tk_text_at(lost, 0, 0) != NULL;
+	described = has_slot || is_released ? tk_read_present_catalog(relay, creator, source) :
+		replace_lost_slot(relay, creator, source);
 	tk_close_source(source);
-	start = has_slot ? tk_parse_lsn(tk_text_at(lost, 0, 0)) : described;
+	start = is_released ? InvalidXLogRecPtr : has_slot ? tk_parse_lsn(tk_text_at(lost, 0, 0)) : described;
 	shapes = tk_ask_source(creator, relay, "SELECT kafka_relay_NAME.list_shapes(array_agg(id)) FROM " WANTED_TABLES,
 						   TK_NO_ARGS);
 	follow_catalog(creator, relay);
+	if (is_released)
+		notes = tk_text_at(tk_relay_query("SELECT kafka.relay_renumber_notes($1::jsonb)", TK_ARGS(notes)), 0, 0);
 	(void) tk_relay_query("SELECT kafka.relay_adopt($1::jsonb, $2::jsonb, $3::pg_lsn, $4::pg_lsn, $5 || '.' || $6, $7)",
-						  TK_ARGS(tk_text_at(lost, 0, 1), tk_text_at(shapes, 0, 0),
+						  TK_ARGS(notes, tk_text_at(shapes, 0, 0),
 								  psprintf(TK_LSN, LSN_FORMAT_ARGS(start)),
 								  psprintf(TK_LSN, LSN_FORMAT_ARGS(described)),
 								  tk_text_at(system, 0, 0), timelines.present, timelines.file));
 	if (has_slot)
 		distrust_unsettled_tables();
-	begin_stream_at(relay, start);
+	if (!is_released)
+		begin_stream_at(relay, start);
 }
 
 void
-tk_attach_relay(const TkRelay *relay)
+tk_prepare_stream(const TkRelay *relay)
 {
 	TkSource   *source = tk_connect_source(relay->conninfo, false, NULL);
 	TkSource   *creator = tk_connect_catalog_reader(relay);
@@ -329,7 +355,7 @@ tk_attach_relay(const TkRelay *relay)
 
 	tk_install_at_source(source, relay);
 	detach_copies(relay);
-	stop_subscription(relay);
+	tk_stop_subscription(relay);
 	tk_drop_source_slot(source, relay);
 	publish_tables(source, relay);
 	tk_check_table_owners(source, relay);
@@ -338,9 +364,13 @@ tk_attach_relay(const TkRelay *relay)
 	follow_catalog(creator, relay);
 	tk_forget_later_positions(relay, start);
 	begin_stream_at(relay, start);
-	(void) tk_relay_query(psprintf("ALTER SUBSCRIPTION %s ENABLE", relay->prefix), TK_NO_ARGS);
-	tk_hasten_apply_worker(relay->subscription);
-	tk_relay_commit();
+}
+
+void
+tk_attach_relay(const TkRelay *relay)
+{
+	tk_prepare_stream(relay);
+	tk_start_subscription(relay);
 }
 
 /* With the mode off this server may be a clone, and the objects at the source the original's. */
@@ -361,7 +391,7 @@ static const ErrorData *
 leave_source(const TkRelay *relay)
 {
 	if (OidIsValid(relay->subscription))
-		stop_subscription(relay);
+		tk_stop_subscription(relay);
 
 	/* After an adoption that has not ended, the slot is needed for the next attempt. */
 	return relay->adopts ? NULL : tk_try_subtransaction(remove_from_source, (void *) relay);

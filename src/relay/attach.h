@@ -2,7 +2,7 @@
  * attach.h
  *	  Attaches a relay to its source, and removes it.
  *
- * The caller holds TK_RELAY_WORK.  All functions but the first one commit.
+ * The caller holds TK_RELAY_WORK.  The functions commit, unless their comments say otherwise.
  */
 #ifndef TK_RELAY_ATTACH_H
 #define TK_RELAY_ATTACH_H
@@ -11,11 +11,21 @@
 
 #include "relay/definition.h"
 
-/* Creates the relay's subscription, which is disabled, or gives it another connection string. */
+/* Creates the relay's subscription, which is disabled, or gives it another connection string.  Doesn't commit. */
 extern void tk_store_conninfo(const TkRelay *relay, const char *conninfo);
 
 /* Starts the stream with a new slot.  Afterwards each table has a copy, and the supervisor compares or fills it. */
 extern void tk_attach_relay(const TkRelay *relay);
+
+/* Takes all steps of that function, except that the subscription stays disabled.  The caller commits. */
+extern void tk_prepare_stream(const TkRelay *relay);
+
+/* The second function returns when the apply worker has ended. */
+extern void tk_start_subscription(const TkRelay *relay);
+extern void tk_stop_subscription(const TkRelay *relay);
+
+/* Gives the subscription the table of messages, without which it doesn't start, or takes it away.  Doesn't commit. */
+extern void tk_subscribe_to_messages(const TkRelay *relay, bool applies);
 
 /* Removes the relay on both sides.  If the source's part fails, a WARNING says what to run there. */
 extern void tk_remove_relay(const TkRelay *relay);

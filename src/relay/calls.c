@@ -1,6 +1,6 @@
 /*
  * calls.c
- *	  kafka.create_relay(), alter_relay(), resync_relay() and drop_relay(), and the functions that print a source's SQL
+ *	  The procedures that create, alter, release, resync and drop a relay, and the functions that print a source's SQL
  *
  * A call takes the relay's lock from the supervisor, does its work, and then lets the supervisor go on.
  */
@@ -20,6 +20,7 @@
 #include "relay/readiness.h"
 #include "relay/source.h"
 #include "relay/supervisor.h"
+#include "relay/upgrade.h"
 #include "relay/waits.h"
 #include "server/catalog/handover.h"
 #include "server/catalog/members.h"
@@ -32,6 +33,7 @@
 
 PG_FUNCTION_INFO_V1(tk_create_relay);
 PG_FUNCTION_INFO_V1(tk_alter_relay);
+PG_FUNCTION_INFO_V1(tk_release_source);
 PG_FUNCTION_INFO_V1(tk_resync_relay);
 PG_FUNCTION_INFO_V1(tk_drop_relay);
 PG_FUNCTION_INFO_V1(tk_prepare_source_sql);
@@ -526,24 +528,67 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* SQL: CALL kafka.resync_relay(relay name) */
-Datum
-tk_resync_relay(PG_FUNCTION_ARGS)
+static const TkRelay *
+require_subscribed_relay(const char *name)
 {
-	const char *name = begin_call(fcinfo, "resync_relay()", true);
-	const TkRelay *relay;
+	const TkRelay *relay = tk_require_relay(name);
 
-	take_over_from_supervisor();
-	relay = tk_require_relay(name);
 	if (relay->conninfo == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the subscription of relay \"%s\" was dropped", name),
 				 errhint("First CALL kafka.alter_relay(%s, source => '<connection string>').",
 						 quote_literal_cstr(name))));
-	tk_attach_relay(relay);
+	return relay;
+}
+
+/* SQL: CALL kafka.release_source(relay name) */
+Datum
+tk_release_source(PG_FUNCTION_ARGS)
+{
+	const char *name = begin_call(fcinfo, "release_source()", true);
+	const TkRelay *relay = require_subscribed_relay(name);
+	int64		quiet_since_us = relay->is_released ? 0 : tk_await_end_of_writes(relay);
+
+	take_over_from_supervisor();
+	relay = require_subscribed_relay(name);
+	tk_release_relay(relay, quiet_since_us);
 	hand_over_to_supervisor();
-	tk_await_copies(name, false);
+	tk_show_release(relay);
+	SPI_finish();
+	PG_RETURN_VOID();
+}
+
+/* SQL: CALL kafka.resync_relay(relay name [, unchanged boolean]) */
+Datum
+tk_resync_relay(PG_FUNCTION_ARGS)
+{
+	const char *name = begin_call(fcinfo, "resync_relay()", true);
+	bool		is_unchanged = PG_NARGS() > 1 && !PG_ARGISNULL(1) && PG_GETARG_BOOL(1);
+	const TkRelay *relay;
+
+	take_over_from_supervisor();
+	relay = require_subscribed_relay(name);
+	if (is_unchanged && !relay->is_released)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("relay \"%s\" has not released its source", name),
+				 errdetail("Only kafka.release_source() makes sure that Kafka has all changes of the old slot."),
+				 errhint("If the view kafka.relays shows that the relay runs, no call is needed. Otherwise follow the "
+						 "hint in that view.")));
+	if (relay->is_released)
+		tk_end_release(relay, is_unchanged);
+	else
+		tk_attach_relay(relay);
+	hand_over_to_supervisor();
+	if (relay->is_released && relay->awaits_heirs)
+		ereport(NOTICE,
+				(errmsg("relay \"%s\" has a new slot, and goes on when its pipelines have continued the lost ones",
+						name)));
+	else if (is_unchanged)
+		tk_await_first_heartbeat(name);
+	else
+		tk_await_copies(name, false);
 	SPI_finish();
 	PG_RETURN_VOID();
 }

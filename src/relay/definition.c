@@ -47,7 +47,7 @@ tk_load_relay(void)
 						  "WHERE srsubid = s.oid AND srrelid = to_regclass($1 || r.name || '.message')), "
 						  "$2::jsonb || coalesce(to_jsonb(r) -> 'options', '{}'), to_jsonb(r) ->> 'role', "
 						  "to_jsonb(r) ->> 'confirm' = 'kafka', nullif(to_jsonb(r) -> 'adoption', 'null') ? 'streams', "
-						  "to_jsonb(r) #>> '{adoption, described}' "
+						  "to_jsonb(r) #>> '{adoption, described}', to_jsonb(r) -> 'released' <> 'null' "
 						  "FROM kafka.relay r LEFT JOIN pg_subscription s ON s.subname = $1 || r.name "
 						  "AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())",
 						  TK_ARGS(TK_RELAY_PREFIX, TK_RELAY_DEFAULT_OPTIONS));
@@ -68,6 +68,7 @@ tk_load_relay(void)
 	relay->adopts = tk_text_at(rows, 0, 12) != NULL;
 	relay->awaits_heirs = relay->adopts && !tk_bool_at(rows, 0, 12);
 	relay->backlog_end = tk_parse_lsn(tk_text_at(rows, 0, 13));
+	relay->is_released = tk_bool_at(rows, 0, 14);
 	return relay;
 }
 

@@ -31,6 +31,7 @@ typedef struct TkRelay
 	bool		adopts;			/* it takes the slot of a lost relay, and has not passed that slot's backlog yet */
 	bool		awaits_heirs;	/* ... and its stream must not begin yet */
 	XLogRecPtr	backlog_end;
+	bool		is_released;	/* it has no stream while its source is upgraded */
 	Oid			subscription;	/* Invalid: somebody has dropped it */
 	const char *conninfo;
 	bool		enabled;

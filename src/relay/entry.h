@@ -69,6 +69,7 @@ typedef struct TkRelayState
 	/* The apply worker's present transaction */
 	TimestampTz changing_since; /* 0: it is changing no copy */
 	char		changed_table[2 * NAMEDATALEN];
+	int64		changed_us;		/* when it has begun with that table, by tk_now_us(); this outlasts the commit */
 
 	/* Requests of sessions */
 	bool		yield;			/* the supervisor shall release the relay's lock */

@@ -25,9 +25,6 @@
 #define DROP_SLOT "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots " \
 	"WHERE slot_name = 'kafka_relay_NAME' AND database = current_database()"
 #define RELEASE "SELECT kafka_relay_NAME.release()"
-#define ENABLE_TRIGGERS "SELECT kafka_relay_NAME.enable_triggers();\n"
-#define DROP_TRIGGERS "DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_ddl; " \
-	"DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_sql; DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_pre"
 #define PUBLICATIONS_OF(kind) "kafka_relay_NAME_" kind "0, kafka_relay_NAME_" kind "1, kafka_relay_NAME_" kind "2, " \
 	"kafka_relay_NAME_" kind "3, kafka_relay_NAME_" kind "4, kafka_relay_NAME_" kind "5, kafka_relay_NAME_" kind "6, " \
 	"kafka_relay_NAME_" kind "7"
@@ -118,7 +115,7 @@ tk_ask_source(TkSource *source, const TkRelay *relay, const char *sql, int nargs
 char *
 tk_propose_removal(const TkRelay *relay)
 {
-	return tk_fill_in_prefix(relay, DROP_SLOT "; " DROP_TRIGGERS "; " DROP_REST ";");
+	return tk_fill_in_prefix(relay, DROP_SLOT "; " TK_DROP_TRIGGERS "; " DROP_REST ";");
 }
 
 char *
@@ -136,8 +133,8 @@ tk_list_source_publications(const TkRelay *relay)
 	return names;
 }
 
-static bool
-belongs_to_other(TkSource *source, const TkRelay *relay)
+bool
+tk_belongs_to_other(TkSource *source, const TkRelay *relay)
 {
 	return has_own_schema(source, relay) &&
 		tk_ask_source(source, relay, "SELECT WHERE to_regclass('kafka_relay_NAME.heartbeat') IS NOT NULL",
@@ -233,7 +230,7 @@ tk_require_same_settings(TkSource *source, const TkRelay *relay)
 static void
 check_installation(TkSource *source, const TkRelay *relay)
 {
-	if ((relay->created || !relay->adopts) && belongs_to_other(source, relay))
+	if ((relay->created || !relay->adopts) && tk_belongs_to_other(source, relay))
 		tk_raise_replaced(relay);
 	if (compare_versions(source, relay) > 0)
 		ereport(ERROR,
@@ -264,7 +261,7 @@ make_script(const TkRelay *relay, const char *role, const char *calls)
 char *
 tk_make_source_script(const TkRelay *relay)
 {
-	return make_script(relay, relay->role, ENABLE_TRIGGERS);
+	return make_script(relay, relay->role, TK_ENABLE_TRIGGERS "\n");
 }
 
 void
@@ -280,7 +277,8 @@ tk_install_at_source(TkSource *source, const TkRelay *relay)
 				 errhint("Connect to the primary, or promote this standby first.")));
 	check_installation(source, relay);
 	if (role == NULL)
-		(void) tk_source_query(source, make_script(relay, NULL, psprintf("%s" ENABLE_TRIGGERS, claim)), TK_NO_ARGS);
+		(void) tk_source_query(source, make_script(relay, NULL, psprintf("%s" TK_ENABLE_TRIGGERS "\n", claim)),
+							   TK_NO_ARGS);
 	else
 	{
 		tk_require_prepared_source(source, relay, role);
@@ -352,14 +350,14 @@ tk_remove_from_source(const TkRelay *relay)
 {
 	TkSource   *source = tk_connect_source(relay->conninfo, false, NULL);
 
-	if (!belongs_to_other(source, relay))
+	if (!tk_belongs_to_other(source, relay))
 	{
 		tk_drop_source_slot(source, relay);
 		if (tk_find_limited_role(source, relay) != NULL && has_own_schema(source, relay))
 			release_objects(source, relay);
 		else
 		{
-			(void) tk_ask_source(source, relay, DROP_TRIGGERS, TK_NO_ARGS);
+			(void) tk_ask_source(source, relay, TK_DROP_TRIGGERS, TK_NO_ARGS);
 			(void) tk_ask_source(source, relay, "SET lock_timeout = '10s'; " DROP_REST, TK_NO_ARGS);
 		}
 	}

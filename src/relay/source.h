@@ -20,6 +20,11 @@
 	"FROM pg_publication p WHERE pubname ~ " TK_PUBLICATION_NAMES \
 	" AND pubinsert AND pubtruncate AND NOT pubviaroot AND (pubupdate AND pubdelete OR pubname !~ '_all.$'))"
 
+/* The administrator's statements for the event triggers */
+#define TK_ENABLE_TRIGGERS "SELECT kafka_relay_NAME.enable_triggers();"
+#define TK_DROP_TRIGGERS "DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_ddl; " \
+	"DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_sql; DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_pre"
+
 /*
  * Any role that may create schemas can make one of this name, whose functions would run with the relay's rights.  So
  * its owner must have those rights anyway, or an administrator must have made the event trigger on its function.
@@ -56,7 +61,8 @@ extern void tk_require_prepared_source(TkSource *source, const TkRelay *relay, c
 /* Raises an error unless the relay that is to be adopted has had the same patterns and options. */
 extern void tk_require_same_settings(TkSource *source, const TkRelay *relay);
 
-/* Raises the error that the objects belong to another relay. */
+/* Do the objects belong to another relay?  The second function raises that error. */
+extern bool tk_belongs_to_other(TkSource *source, const TkRelay *relay);
 extern void tk_raise_replaced(const TkRelay *relay);
 
 /* Creates or replaces the objects of at_source/, in one transaction.  A limited role only claims them. */

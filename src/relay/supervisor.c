@@ -38,6 +38,7 @@
 #include "relay/survey.h"
 #include "relay/tap/tap.h"
 #include "relay/trouble.h"
+#include "relay/upgrade.h"
 #include "relay/waits.h"
 #include "relay/watch.h"
 #include "relay/whole_tables.h"
@@ -264,6 +265,8 @@ check_relay(void)
 							psprintf("CALL kafka.alter_relay(%s, source => '<connection string>'), "
 									 "and then kafka.resync_relay(%s).",
 									 name, name));
+	else if (relay->is_released)
+		tk_show_release(relay);
 	else
 		return true;
 	return false;
@@ -372,7 +375,7 @@ tk_supervisor_main(Datum arg)
 		PG_TRY();
 		{
 			run_round();
-			pause_ms = relay == NULL || (relay->adopts && relay->created) ? YIELD_MS : RETRY_MS;
+			pause_ms = relay == NULL || (relay->adopts && relay->created && !relay->is_released) ? YIELD_MS : RETRY_MS;
 		}
 		PG_CATCH();
 		{

@@ -169,20 +169,13 @@ begin_procedure_wait(const char *name)
 	};
 }
 
-void
-tk_await_copies(const char *name, bool has_streamed)
+/* A table that isn't stored has not been read yet, so only the relay's state names a right that it lacks. */
+static void
+warn_of_left_out(const char *name)
 {
-	Wait		wait = begin_procedure_wait(name);
 	TkTextRows	left_out;
 	TkRelayState state;
 
-	/* Once the stream has worked, a failure would throw away what has been copied. */
-	wait.outlasts_outages = has_streamed;
-	(void) await_heartbeat(&wait, false);
-	wait.outlasts_outages = true;
-	(void) await_doubts(&wait);
-
-	/* A table that isn't stored has not been read yet, so only the relay's state names a right that it lacks. */
 	(void) tk_read_relay_state(&state);
 	left_out = tk_relay_query("WITH t AS (SELECT reason, hint FROM kafka.relay_tables WHERE state = 'not_copied') "
 							  "TABLE t UNION ALL SELECT $2, $3 WHERE $1 = 'incomplete' "
@@ -196,6 +189,28 @@ tk_await_copies(const char *name, bool has_streamed)
 		ereport(WARNING,
 				(errmsg("relay \"%s\": no table of the source matches the patterns yet", name),
 				 errhint("A pattern is a regular expression for the whole of schema.table, such as public\\..*")));
+}
+
+void
+tk_await_copies(const char *name, bool has_streamed)
+{
+	Wait		wait = begin_procedure_wait(name);
+
+	/* Once the stream has worked, a failure would throw away what has been copied. */
+	wait.outlasts_outages = has_streamed;
+	(void) await_heartbeat(&wait, false);
+	wait.outlasts_outages = true;
+	(void) await_doubts(&wait);
+	warn_of_left_out(name);
+}
+
+void
+tk_await_first_heartbeat(const char *name)
+{
+	Wait		wait = begin_procedure_wait(name);
+
+	(void) await_heartbeat(&wait, false);
+	warn_of_left_out(name);
 }
 
 void
@@ -275,6 +290,15 @@ await_pipeline(Wait *wait, const char *pipeline)
 			return false;
 	}
 	return tk_await_snapshots(pipeline, InvalidOid, wait->give_up);
+}
+
+bool
+tk_await_pipeline(const char *pipeline, int64 give_up)
+{
+	const TkRelay *relay = tk_load_relay();
+	Wait		wait = {.name = relay != NULL ? relay->name : "",.give_up = give_up};
+
+	return await_pipeline(&wait, pipeline);
 }
 
 /* SQL: kafka.wait_for_relay(relay name, timeout interval) returns boolean */

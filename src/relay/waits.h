@@ -13,11 +13,17 @@
  */
 extern void tk_await_copies(const char *name, bool has_streamed);
 
+/* The same, but it returns as soon as the stream has brought a heartbeat. */
+extern void tk_await_first_heartbeat(const char *name);
+
 /* For verify() and repair(): has the copies below a table, or with InvalidOid all, made equal to the source. */
 extern void tk_compare_with_source(Oid table);
 
 /* These commit nothing.  The first one waits until the relay has applied all that the source has committed by now. */
 extern void tk_await_applied(bool survey);
 extern void tk_await_doubts(void);
+
+/* Waits until Kafka has the pipeline's changes and snapshots.  Returns false at this time of tk_now_us(). */
+extern bool tk_await_pipeline(const char *pipeline, int64 give_up);
 
 #endif							/* TK_RELAY_WAITS_H */

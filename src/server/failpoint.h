@@ -62,6 +62,8 @@
 	X(RELAY_SUPPLY_COMMITTED, "relay-supply-committed") \
 	X(RELAY_CHANGE_PASSED, "relay-change-passed") \
 	X(RELAY_CATALOG_SNAPSHOT, "relay-catalog-snapshot") \
+	X(RELAY_RELEASE_QUIET, "relay-release-quiet") \
+	X(RELAY_RELEASE_STORED, "relay-release-stored") \
 	X(RELAY_RELATION_FOLLOWED, "relay-relation-followed") \
 	X(RELAY_POSITION_STORED, "relay-position-stored") \
 	X(RELAY_RANGE_FETCHED, "relay-range-fetched") \

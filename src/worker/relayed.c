@@ -101,16 +101,20 @@ tk_begin_relayed(void)
 	tk_await_notes();
 }
 
-/* Such a checkpoint has only its progress record. */
+/*
+ * Such a checkpoint has only its progress record.  A position that has gone back is committed even with "confirm":
+ * "disk", because an heir would take the former one for a position in the new WAL, and skip the changes before it.
+ */
 void
 tk_commit_idle_position(void)
 {
-	const TkRelayed *relayed = tk_pipeline->relayed;
+	TkRelayed  *relayed = tk_pipeline->relayed;
 
-	if (relayed == NULL || !relayed->confirms || !tk_is_idle() ||
+	if (relayed == NULL || !(relayed->confirms || relayed->went_back) || !tk_is_idle() ||
 		relayed->commit_end <= tk_current_checkpoint->end_lsn ||
 		tk_now_us() - tk_closing->last_triggered_us < IDLE_COMMIT_US)
 		return;
+	relayed->went_back = false;
 	tk_open_checkpoint(GetCurrentTimestamp() - SetEpochTimestamp());
 	tk_append_copied(&tk_current_checkpoint->copied, tk_wal_position());
 }

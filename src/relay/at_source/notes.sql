@@ -5,7 +5,7 @@
 -- subscribers of a publication FOR ALL TABLES.
 
 -- Returns false if the objects belong to another relay.  An outdated note stays while the slot has changes of its time,
--- because a mask holds for these.
+-- because a mask holds for these.  A position after the end of the WAL is from before an upgrade or a restore.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.keep_notes(relay uuid, notes jsonb) RETURNS boolean
 LANGUAGE plpgsql SET enable_nestloop = off SET jit = off AS $$
 BEGIN
@@ -15,7 +15,8 @@ BEGIN
 	END IF;
 	DELETE FROM kafka_relay_NAME.message
 	WHERE (body ->> 'until')::pg_lsn
-		<= (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = 'kafka_relay_NAME');
+		<= (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = 'kafka_relay_NAME')
+		OR (body ->> 'until')::pg_lsn > pg_current_wal_lsn();
 	DELETE FROM kafka_relay_NAME.message USING jsonb_array_elements(notes) n WHERE body ? 'until'
 		AND body -> 'note' = n;
 	UPDATE kafka_relay_NAME.message SET body = body || jsonb_build_object('until', pg_current_wal_lsn())

@@ -178,6 +178,7 @@ map_truncated_tables(StringInfo body)
 	{
 		TkStreamedTable *table = lfirst_oid(lc) != message_table ? tk_get_streamed_table(lfirst_oid(lc)) : NULL;
 
+		tk_report_table(table);
 		if (table != NULL && is_skipped)
 			tk_note_wrong_copy(table, "a transaction was skipped", TK_COPY_CHANGES);
 		else if (table != NULL && !tk_is_backlog)

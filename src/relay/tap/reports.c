@@ -14,6 +14,7 @@
 #include "relay/entry.h"
 #include "relay/tap/reports.h"
 #include "server/pg_compat.h"
+#include "server/runtime/clock.h"
 #include "server/runtime/process.h"
 #include "server/runtime/registry.h"
 
@@ -191,6 +192,7 @@ tk_report_table(const TkStreamedTable *table)
 
 		snprintf(entry->state.changed_table, sizeof(entry->state.changed_table), "%s.%s", schema,
 				 schema + strlen(schema) + 1);
+		entry->state.changed_us = tk_now_us();
 	}
 	reported = table;
 	tk_unlock_relay_entry();

@@ -46,6 +46,14 @@ tk_is_adopting(void)
 	return relay != NULL && !tk_is_null(relay, "adoption");
 }
 
+bool
+tk_is_released(void)
+{
+	const TkRow *relay = find_relay();
+
+	return relay != NULL && !tk_is_null(relay, "released");
+}
+
 static const TkRow *
 find_heir(int32 pipeline_id)
 {

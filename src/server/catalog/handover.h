@@ -29,6 +29,9 @@ extern bool tk_confirms_kafka(void);
 /* Has the relay adopted a slot, and not passed its backlog yet? */
 extern bool tk_is_adopting(void);
 
+/* Has the relay released its source for an upgrade? */
+extern bool tk_is_released(void);
+
 /* Does the pipeline continue a lost one, and has not got that one's position and warnings yet? */
 extern bool tk_is_inheriting(int32 pipeline_id);
 

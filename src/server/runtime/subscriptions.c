@@ -183,7 +183,7 @@ list_problems(const List *subscriptions)
 	{
 		const SubscriptionLook *s = lfirst(lc);
 
-		if (s->is_relays && !s->enabled && tk_is_adopting())
+		if (s->is_relays && !s->enabled && (tk_is_adopting() || tk_is_released()))
 			continue;
 
 		/* pg_dump leaves out which tables a subscription has.  If it is only enabled, it discards their changes. */

@@ -75,7 +75,7 @@ foreach my $round (1 .. $ENV{TK_RELAY_KILLS} || by_tier(4, 40))
 	catch_up($relay) if $round % 3 == 0;
 	$faults[ $round % @faults ]->();
 }
-my $unreached = stores_rows() ? qr/supply|catalog/ : qr/range|rows|compared|catalog/;
+my $unreached = stores_rows() ? qr/supply|catalog|release/ : qr/range|rows|compared|catalog|release/;
 my @points = grep { /^relay-(?!$unreached)/ } split /\n/, query($relay, 'SELECT kafka.failpoints()');
 cmp_ok(scalar @points, '>=', 3, 'the library has the fail-points of a relay');
 foreach my $point (@points)

@@ -1,0 +1,84 @@
+-- upgrade.sql
+--	  What a relay remembers while its source is released, and what it concludes afterwards.  ../upgrade.c calls this.
+--
+-- An upgrade may change each OID, file and column number at the source.  So only names count here.
+
+-- Returns a digest of all that decides the form of a table's records, and which of its changes the stream has.
+CREATE FUNCTION kafka.relay_digest_by_names(d jsonb) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT md5(ROW(d -> 'primary_key', d -> 'identity', d -> 'identity_index', d -> 'inserts_only', d ? 'membership',
+		kafka.relay_list_parents(d), ARRAY(
+			SELECT (c ->> 'name', kafka.relay_format_type(c)) FROM jsonb_array_elements(d -> 'columns') c
+			ORDER BY c ->> 'name' COLLATE "C"))::text)
+$$;
+COMMENT ON FUNCTION kafka.relay_digest_by_names(jsonb) IS 'internal: the digest of a table that an upgrade keeps';
+
+-- Runs when the stream has ended.  A copy that is in doubt gets no digest, so nobody can vouch for it.  Without the
+-- time of the last heartbeat, kafka.relays shows no lag.
+CREATE FUNCTION kafka.relay_release(subscription oid) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	UPDATE kafka.relay SET heartbeat = heartbeat - 'at', released = jsonb_build_object('is', 'released',
+		'position', pg_replication_origin_progress('pg_' || subscription, true),
+		'digests', (SELECT jsonb_object_agg("table"::text, kafka.relay_digest_by_names(description))
+			FROM kafka.relay_table WHERE doubt IS NULL))
+$$;
+COMMENT ON FUNCTION kafka.relay_release(oid) IS 'internal: stores that the source is released';
+
+-- Returns the current notes of a lost relay that had released its source, as if that relay had seen the present
+-- catalog.  So the notes show no migration: the tables that have changed keep their doubts instead.  The number of a
+-- hidden column counts only if the table lacks that name, because the column may have been renamed.
+CREATE FUNCTION kafka.relay_renumber_notes(notes jsonb) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
+	WITH lost AS (
+		SELECT n -> 'note' AS note, t.description AS d, coalesce(t.source_oid, 0)::bigint AS id
+		FROM jsonb_array_elements(notes) n LEFT JOIN kafka.relay_table t ON t."table"::text = n #>> '{note, name}'
+		WHERE NOT n ? 'until' AND n #>> '{note, is}' <> 'type'
+	), ids AS (SELECT note -> 'oid' AS former, max(id) AS root FROM lost GROUP BY 1)
+	SELECT jsonb_agg(jsonb_build_object('note', CASE note ->> 'is'
+		WHEN 'copy' THEN note || jsonb_strip_nulls(jsonb_build_object('oid', id, 'root', root,
+			'last_column', d -> 'last_column', 'shape', kafka.relay_digest_shape(d, d -> 'last_column'),
+			'membership', d -> 'membership'))
+		WHEN 'table' THEN note || jsonb_strip_nulls(jsonb_build_object('oid', id, 'hidden', (
+			SELECT jsonb_agg(CASE WHEN h ->> 'name' = ANY (kafka.relay_list_columns(d)) THEN h - 'number' ELSE h END)
+			FROM jsonb_array_elements(note -> 'hidden') h)))
+		ELSE note END))
+	FROM lost LEFT JOIN ids ON former = note -> 'root'
+$$;
+COMMENT ON FUNCTION kafka.relay_renumber_notes(jsonb) IS 'internal: the notes of a released relay, with today''s OIDs';
+
+-- The new slot has put all copies in doubt.  For each table that has its former digest, this function leaves only a
+-- comparison that sends nothing if it finds nothing.  "lost" keeps auto_repair from deleting the keys of rows that a
+-- restore has left out, but would give an outbox a warning in any case.  A copy that gets only inserts may differ from
+-- its table at any time, so it isn't compared.
+CREATE FUNCTION kafka.relay_trust_copies(digests jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+	UPDATE kafka.relay_table
+	SET doubt = CASE WHEN is_supplied OR NOT inserts_only THEN 'its source was released for an upgrade' END,
+		doubt_kind = CASE WHEN is_supplied THEN 'new_file' ELSE 'verification' END::kafka.relay_doubt_kind,
+		difference = kafka.relay_difference(CASE WHEN is_supplied THEN 'keys' ELSE 'same' END),
+		description = description || jsonb_build_object('vouched', doubts),
+		lost = NOT inserts_only AND "table" NOT IN (
+			SELECT copy FROM kafka.pipeline p, kafka.relay_list_roots(p.pipeline_id) r, kafka.pipeline_table o
+			WHERE (o.pipeline_id, o."table") = (p.pipeline_id, r.root) AND o.options ->> 'route' = 'outbox')
+	WHERE doubt IS NOT NULL AND filled AND obstacle IS NULL AND (is_supplied OR difference = 0)
+		AND digests ->> "table"::text = kafka.relay_digest_by_names(description)
+$$;
+COMMENT ON FUNCTION kafka.relay_trust_copies(jsonb) IS 'internal: turns the doubts of a new slot into comparisons';
+
+-- Runs in the transaction that lets the stream begin at the new slot.  The progress records of heirs have positions
+-- from before the upgrade.  None of these is too early, and one after the release shows that the source is a clone.
+CREATE FUNCTION kafka.relay_end_release(is_unchanged boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	r kafka.relay := (SELECT relay FROM kafka.relay);
+BEGIN
+	WITH former AS (DELETE FROM kafka.relay_lost_note RETURNING note)
+	INSERT INTO kafka.relay_lost_note SELECT n -> 'note', true
+	FROM jsonb_array_elements(kafka.relay_renumber_notes((SELECT jsonb_agg(former) FROM former))) n;
+	IF is_unchanged THEN
+		PERFORM kafka.relay_trust_copies(r.released -> 'digests');
+		r.adoption := r.adoption || jsonb_build_object('confirmed', '0/0', 'trusted', r.released -> 'position');
+	END IF;
+	UPDATE kafka.relay SET released = NULL, adoption = r.adoption;
+END $$;
+COMMENT ON FUNCTION kafka.relay_end_release(boolean) IS 'internal: lets a released relay go on';
