@@ -12,10 +12,10 @@ use Exporter qw(import);
 use File::Basename qw(dirname);
 use IPC::Run ();
 use ManagedSource qw(try_sql);
-use PostgreSQL::Test::Utils ();
+use PostgreSQL::Test::Utils qw(slurp_file);
 use TransactionalKafka;
 
-our @EXPORT = qw(upgrade_source release_source run_pg_upgrade restore_dump resync_unchanged);
+our @EXPORT = qw(upgrade_source release_source run_pg_upgrade restore_dump resync_unchanged skip_wal);
 
 sub run_program
 {
@@ -23,7 +23,7 @@ sub run_program
 	my $output;
 
 	IPC::Run::run(\@command, '<', \undef, '>&', \$output, init => sub { chdir $PostgreSQL::Test::Utils::tmp_check })
-	  or die "$command[0] has failed: $output";
+	  or die "$command[0] has failed: $output", map { substr slurp_file($_), -2000 } $output =~ /lines of "(.*?)"/;
 	return $output;
 }
 
@@ -50,6 +50,15 @@ sub release_source
 
 # Returns the call's messages.
 sub resync_unchanged { return call_for_relay($_[0], 'resync_relay', ', unchanged => true'); }
+
+# Moves a server's position beyond the one that a new server has after a small restore.
+sub skip_wal
+{
+	my ($node) = @_;
+
+	query($node, q(SELECT pg_logical_emit_message(false, 'skip', ''), pg_switch_wal())) foreach 1 .. 3;
+	return;
+}
 
 # Stops the old server. Returns a new one with its port, which isn't started, and the folder of the new programs.
 sub make_successor

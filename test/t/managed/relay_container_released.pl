@@ -37,7 +37,7 @@ sub write_note
 {
 	my ($id) = @_;
 
-	query($source, 'SELECT FROM pg_logical_emit_message(false, $$$$, $$$$), pg_switch_wal()') foreach 1 .. 3;
+	skip_wal($source);
 	query($source, "INSERT INTO notes VALUES ($id)");
 	catch_up($relay);
 	return;
@@ -45,6 +45,7 @@ sub write_note
 
 $container->start;
 $container->health_becomes(qr/^0: healthy/, 'the container runs');
+catch_up($relay);
 write_note(2);
 release_source($relay);
 $container->kill_all;

@@ -54,13 +54,13 @@ sub write_all
 
 sub sends_only_new_changes
 {
-	my ($counts, $warnings, $event) = @_;
+	my ($counts, $event) = @_;
 
 	write_all();
 	catch_up($relay);
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	is_deeply(count_records(), { map { $_ => $counts->{$_} + 1 } @topics }, "$event: each topic gets only the new change");
-	is(list_warnings(), $warnings, "$event: there is no new warning");
+	is(list_warnings(), '', "$event: there is no warning");
 	return;
 }
 
@@ -107,8 +107,6 @@ KafkaRequest::empty_partition(broker(), 'ru.public.expired') == 0 or die 'the to
 write_all();
 query($source, 'DELETE FROM stored_log');    # which the source doesn't publish
 catch_up($relay);
-my $warnings = list_warnings();
-note $warnings;
 
 #
 # Refusals
@@ -169,7 +167,7 @@ is(($messages =~ /PostgreSQL 18 cannot publish .*: (.*)/)[0], $source->pg_versio
 	'the call names the table that has FULL and a generated column');
 resync_unchanged($relay);
 query($source, q(DROP TABLE IF EXISTS stored_sums; SELECT pg_drop_replication_slot('connector')));
-sends_only_new_changes($counts, $warnings, 'a cancelled upgrade');
+sends_only_new_changes($counts, 'a cancelled upgrade');
 
 #
 # pg_upgrade
@@ -181,7 +179,6 @@ $relay->restart;
 relay_becomes($relay, qr/^stopped\|it has released its source.*unchanged => true/, 'a restart keeps the release');
 is(query($relay, 'SELECT num_nonnulls(lag_seconds, source_retained_wal_bytes) FROM kafka.relays'), 0,
 	'a released relay has no lag and retains no WAL');
-wait_for_state($relay, $_, 'running') foreach qw(ru ru_new);
 query($relay, qq(CALL kafka.alter_relay('ru', source => '$address connect_timeout=60')));
 relay_becomes($relay, qr/^stopped\|it has released/, 'a new connection string keeps the release');
 is(count_beats() . list_slots(), $beats, 'a released relay sends no heartbeat and creates no slot');
@@ -192,36 +189,41 @@ $source = run_pg_upgrade($source, 'upgraded');
 cmp_ok($source->pg_version, '>', $old_version, "from version $old_version to " . $source->pg_version)
   if $ENV{TK_NEW_PG_CONFIG};
 $source->safe_psql('postgres', $statements->{after}, extra_params => [ '-U', 'admin' ]);
+wait_for_state($relay, $_, 'running') foreach qw(ru ru_new);
+is(list_warnings(), '', 'the pipelines of a released relay run, and warn of no stopped subscription');
 
 set_failpoint($relay, 'relay-ranges-settled:wait');
 unlike(resync_unchanged($relay), qr/WARNING/, 'the second statement brings the event triggers back');
 is(query($relay, q(SELECT state FROM kafka.relay_tables WHERE "table" = 'stored'::regclass)), 'comparing',
 	'resync_relay() does not wait for the comparison');
 set_failpoint($relay, '');
-sends_only_new_changes($counts, $warnings, 'pg_upgrade');
+sends_only_new_changes($counts, 'pg_upgrade');
 is(query($relay, q(SELECT relreplident FROM pg_class WHERE relname = 'stored')), 'f', 'a copy keeps its own FULL');
 
 #
 # A dump and restore, which renumbers the columns, and after which the source's positions are lower
 #
-query($source, 'SELECT FROM pg_logical_emit_message(false, $$$$, $$$$), pg_switch_wal()') foreach 1 .. 3;
+skip_wal($source);
 $counts = count_records();
 my $old_end = query($source, 'SELECT pg_current_wal_lsn()');
 $source = upgrade_source($relay, $source, 'restored', by => \&restore_dump, administrator => 'admin');
 is(query($source, "SELECT pg_current_wal_lsn() < '$old_end'"), 't', "the source's positions have gone back");
-sends_only_new_changes($counts, $warnings, 'a dump and restore');
+sends_only_new_changes($counts, 'a dump and restore');
 
 #
 # The relay is lost after an upgrade, and amid one.
 #
-$counts = count_records();
-my $position = query($source, 'SELECT pg_current_wal_lsn()');
-wait_until { query($source, "SELECT confirmed_flush_lsn >= '$position' FROM pg_replication_slots
-	WHERE slot_name = 'kafka_relay_ru'") eq 't' } 'the notes';
-replace_relay('second');
-sends_only_new_changes($counts, $warnings, 'a lost relay after the upgrade');
+if (is_check_all())
+{
+	$counts = count_records();
+	my $position = query($source, 'SELECT pg_current_wal_lsn()');
+	wait_until { query($source, "SELECT confirmed_flush_lsn >= '$position' FROM pg_replication_slots
+		WHERE slot_name = 'kafka_relay_ru'") eq 't' } 'the notes';
+	replace_relay('second');
+	sends_only_new_changes($counts, 'a lost relay after the upgrade');
+}
 
-query($source, 'SELECT FROM pg_logical_emit_message(false, $$$$, $$$$), pg_switch_wal()') foreach 1 .. 3;
+skip_wal($source);
 $counts = count_records();
 release_source($relay);
 replace_relay('third');
@@ -230,7 +232,7 @@ wait_until { pipeline_field($relay, 'ru', 'reason') =~ /^sends nothing yet.*rele
 is(list_slots(), '', 'the successor creates no slot');
 $source = restore_dump($source, 'restored_again');
 resync_unchanged($relay);
-sends_only_new_changes($counts, $warnings, 'a lost relay amid the upgrade');
+sends_only_new_changes($counts, 'a lost relay amid the upgrade');
 
 my @records = map { value($_) } consume('ru.public.supplied');
 my @lsns    = map { $_->{source}{lsn} } grep { $_->{op} eq 'c' } @records;
@@ -238,26 +240,30 @@ is_deeply([ grep { $lsns[$_] <= $lsns[ $_ - 1 ] } 1 .. $#lsns ], [], 'source.lsn
 is(scalar(grep { exists $_->{after}{email} } @records), 0, 'the mask has held all the time');
 
 #
-# Somebody writes after all.
+# Somebody writes after all. An adoption has left it open whether topics keep stale keys, until a verification.
 #
+query($relay, q(CALL kafka.verify('ru', 'expired')));
+my $kept = q(SELECT count(*) FROM kafka.kept_keys WHERE topic = 'ru.public.expired');
+is(query($relay, $kept), 0, 'the topic keeps no keys');
 release_source($relay);
 query($source, <<'SQL');
 UPDATE stored SET n = -1 WHERE id = 2;
 UPDATE supplied SET n = -1 WHERE id = 1001;
-DELETE FROM parted WHERE id = 2;
+UPDATE parted SET n = -1 WHERE id = 2;
+DELETE FROM expired WHERE id = 1001;
 ALTER TABLE widened ALTER n TYPE bigint;
 SQL
 resync_unchanged($relay);
 catch_up($relay);
 is(query($relay, q(SELECT string_agg(DISTINCT pipeline || ':' || "table", ' ') FROM kafka.warnings
-		WHERE kind IN ('skipped', 'rows_missing'))), 'ru:parted ru:stored ru:supplied ru:widened ru_new:supplied',
+		WHERE kind IN ('skipped', 'rows_missing'))),
+	'ru:expired ru:parted ru:stored ru:supplied ru:widened ru_new:supplied',
 	'each table that was written or migrated gets a warning');
 is(query($relay, 'SELECT n FROM stored WHERE id = 2'), -1, 'the stored copy gets the overlooked change');
-isnt(query($relay, q(SELECT sum(causes) FROM kafka.kept_keys WHERE topic = 'ru.public.parted')) || 0, 0,
-	'auto_repair may not delete the key of a row that a restore may have left out');
+is(query($relay, $kept), 1, 'auto_repair may not delete the key of a row that a restore may have left out');
 
 release_source($relay);
 query($relay, q(CALL kafka.resync_relay('ru')));
-like(list_warnings(), qr/expired:skipped/, 'without "unchanged" the relay assumes that it has missed changes');
+like(list_warnings(), qr/ parted:skipped/, 'without "unchanged" the relay assumes that it has missed changes');
 
 done_testing();
