@@ -73,6 +73,96 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) IS 'internal: begins an adoption';
 
+CREATE OR REPLACE FUNCTION kafka.relay_alter_table(relid regclass, earlier jsonb, received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET kafka_relay.alters_copy = on AS $$
+DECLARE
+	parents regclass[] := kafka.relay_list_parents(received);
+	identity text := CASE received ->> 'identity' WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' ELSE 'NOTHING' END;
+	command text;
+	parent regclass;
+	detached regclass[];
+BEGIN
+	-- The list of partitions says nothing of a table whose ATTACH its snapshot hasn't seen.  A detached table's own
+	-- description must lose its parent, because a Relation message builds on that description.
+	IF received ? 'partitions' THEN
+		WITH unlisted AS (
+			UPDATE kafka.relay_table t SET description = description - '{parents, bound, digest}'::text[]
+			FROM pg_inherits i
+			WHERE t."table" = i.inhrelid AND i.inhparent = relid
+				AND t.source_oid NOT IN (SELECT jsonb_array_elements_text(received -> 'partitions')::oid)
+				AND (kafka.relay_has_seen(received, t.description ->> 'attached_by')
+					OR received -> 'unattached' @> to_jsonb(t.source_oid::bigint))
+			RETURNING t."table")
+		SELECT array_agg("table") INTO detached FROM unlisted;
+	END IF;
+	FOR command IN
+		SELECT CASE WHEN c.relispartition
+			THEN format('ALTER TABLE %s DETACH PARTITION %s', i.inhparent::regclass, relid)
+			ELSE format('ALTER TABLE %s NO INHERIT %s', relid, i.inhparent::regclass) END
+		FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
+		WHERE i.inhrelid = relid
+			AND (i.inhparent <> ALL (parents::oid[]) OR earlier -> 'bound' <> received -> 'bound')
+		UNION ALL
+		SELECT format('ALTER TABLE %s DETACH PARTITION %s', relid, t) FROM unnest(detached) t
+		UNION ALL
+		-- A key whose column is renamed stays, because it is found among the columns under its old name.
+		SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', relid, k.name)
+		FROM kafka.relay_list_keys(relid) k
+		WHERE NOT k.inherited AND received -> k.part IS DISTINCT FROM jsonb_set(k.index, '{columns}', (
+			SELECT jsonb_agg(CASE WHEN o IS NULL THEN c.name ELSE n -> 'name' END ORDER BY c.place)
+			FROM jsonb_array_elements(k.index -> 'columns') WITH ORDINALITY c (name, place)
+				LEFT JOIN jsonb_array_elements(earlier -> 'columns') o ON o -> 'name' = c.name
+				LEFT JOIN jsonb_array_elements(received -> 'columns') n ON n -> 'number' = o -> 'number'))
+			AND received -> k.part IS DISTINCT FROM k.index
+	LOOP
+		EXECUTE command;
+	END LOOP;
+
+	PERFORM kafka.relay_follow_columns(relid, kafka.relay_add_expressions(earlier),
+		kafka.relay_add_expressions(received));
+	PERFORM kafka.relay_add_keys(relid, received);
+	IF (SELECT relkind = 'r' AND (relpersistence = 'p') <> (received ->> 'logged')::boolean
+		FROM pg_class WHERE oid = relid)
+	THEN
+		EXECUTE format('ALTER TABLE %s SET %s', relid,
+			CASE received -> 'logged' WHEN 'true' THEN 'LOGGED' ELSE 'UNLOGGED' END);
+	END IF;
+
+	-- Pipelines shall wait for the table's real identity.  But if a publication has all tables of the database or of
+	-- the schema, the copy's rows are sent in any case, and its UPDATEs would fail without an identity.
+	IF received ? 'provisional' AND NOT EXISTS (SELECT FROM pg_publication WHERE puballtables)
+		AND NOT EXISTS (SELECT FROM pg_depend JOIN pg_class c ON c.oid = relid AND refobjid = c.relnamespace
+			WHERE refclassid = 'pg_namespace'::regclass AND classid = to_regclass('pg_publication_namespace'))
+	THEN
+		NULL;
+	ELSIF NOT EXISTS (SELECT FROM kafka.relay_list_keys(relid)
+			WHERE part = 'identity_index' AND index = received -> part)
+		AND (SELECT relreplident::text FROM pg_class WHERE oid = relid) <> lower(left(identity, 1))
+		AND (received -> 'identity' IS DISTINCT FROM earlier -> 'identity' OR identity = 'NOTHING'
+			OR earlier ? 'provisional')
+		-- After an upgrade of the source a stored copy keeps its FULL, which the user may have set for old values.
+		AND (earlier IS NOT NULL OR identity = 'NOTHING' OR NOT EXISTS (SELECT FROM kafka.relay_table, pg_class c
+			WHERE "table" = relid AND is_stored AND c.oid = relid AND c.relreplident = 'f'))
+	THEN
+		EXECUTE format('ALTER TABLE %s REPLICA IDENTITY %s', relid, identity);
+	END IF;
+
+	FOREACH parent IN ARRAY parents LOOP
+		CONTINUE WHEN EXISTS (SELECT FROM pg_inherits WHERE inhrelid = relid AND inhparent = parent);
+		IF received ? 'bound' THEN
+			PERFORM kafka.relay_hand_down_not_null(relid, NULL);
+			PERFORM kafka.relay_attach(parent, relid, received);
+		ELSE
+			PERFORM kafka.relay_hand_down_not_null(relid, ARRAY(
+				SELECT a.attname
+				FROM pg_constraint k JOIN pg_attribute a ON a.attrelid = parent AND k.conkey = ARRAY[a.attnum]
+				WHERE k.conrelid = parent AND k.contype = 'n' AND NOT k.connoinherit));
+			EXECUTE format('ALTER TABLE %s INHERIT %s', relid, parent);
+		END IF;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_alter_table(regclass, jsonb, jsonb) IS 'internal: alters a copy';
+
 CREATE OR REPLACE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -112,7 +202,11 @@ DECLARE
 	progress text := (SELECT progress_topic FROM kafka.pipeline_state WHERE pipeline_id = p.pipeline_id);
 	adoption jsonb := (SELECT r.adoption FROM kafka.relay r);
 BEGIN
-	IF (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = p.pipeline_id) THEN
+	IF (SELECT released IS NOT NULL FROM kafka.relay) THEN
+		reason := 'sends nothing yet, because the lost relay has released its source';
+		hint := 'The view kafka.relays says how to go on.';
+		RETURN;
+	ELSIF (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = p.pipeline_id) THEN
 		RETURN;
 	END IF;
 	SELECT 'sends nothing yet, because ' || string_agg(cause, ', and ' ORDER BY rank),
@@ -541,12 +635,39 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) IS
 'internal: stores the result of a read for a pipeline';
 
+CREATE FUNCTION kafka.relay_digest_by_names(d jsonb) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT md5(ROW(d -> 'primary_key', d -> 'identity', d -> 'identity_index', d -> 'inserts_only', d ? 'membership',
+		kafka.relay_list_parents(d), ARRAY(
+			SELECT (c ->> 'name', kafka.relay_format_type(c)) FROM jsonb_array_elements(d -> 'columns') c
+			ORDER BY c ->> 'name' COLLATE "C"))::text)
+$$;
+COMMENT ON FUNCTION kafka.relay_digest_by_names(jsonb) IS 'internal: the digest of a table that an upgrade keeps';
+REVOKE ALL ON FUNCTION kafka.relay_digest_by_names(jsonb) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_digest_options(options jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_object_agg(key, md5(value)), '{}') FROM jsonb_each_text(options)
 	WHERE key IN (SELECT name FROM kafka.relay_list_shared_options())
 $$;
 COMMENT ON FUNCTION kafka.relay_digest_options(jsonb) IS 'internal: a digest of each option that a successor shares';
+
+CREATE FUNCTION kafka.relay_end_release(is_unchanged boolean) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	r kafka.relay := (SELECT relay FROM kafka.relay);
+BEGIN
+	WITH former AS (DELETE FROM kafka.relay_lost_note RETURNING note)
+	INSERT INTO kafka.relay_lost_note SELECT n -> 'note', true
+	FROM jsonb_array_elements(kafka.relay_renumber_notes((SELECT jsonb_agg(former) FROM former))) n;
+	IF is_unchanged THEN
+		PERFORM kafka.relay_trust_copies(r.released -> 'digests');
+		r.adoption := r.adoption || jsonb_build_object('confirmed', '0/0', 'trusted', r.released -> 'position');
+	END IF;
+	UPDATE kafka.relay SET released = NULL, adoption = r.adoption;
+END $$;
+COMMENT ON FUNCTION kafka.relay_end_release(boolean) IS 'internal: lets a released relay go on';
+REVOKE ALL ON FUNCTION kafka.relay_end_release(boolean) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_finish_heir(id integer, sent pg_lsn, shift bigint) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
@@ -569,7 +690,8 @@ BEGIN
 	INSERT INTO kafka.snapshot_end
 	SELECT id, root FROM kafka.relay_list_debts(p) WHERE p.options @> '{"snapshot_metadata": true}'
 	GROUP BY root HAVING NOT bool_or(owes_rows);
-	UPDATE kafka.relay_heir SET sent_lsn = least(sent, (adoption ->> 'trusted')::pg_lsn), lsn_shift = shift
+	UPDATE kafka.relay_heir
+	SET sent_lsn = least(sent, (adoption ->> 'trusted')::pg_lsn, (adoption ->> 'described')::pg_lsn), lsn_shift = shift
 	WHERE pipeline_id = id;
 END $$;
 COMMENT ON FUNCTION kafka.relay_finish_heir(integer, pg_lsn, bigint) IS 'internal: gives a pipeline its position';
@@ -882,6 +1004,36 @@ COMMENT ON FUNCTION kafka.relay_note_rewrite(kafka.relay_table, jsonb, boolean, 
 'internal: the note that a rewrite is the only cause of a doubt';
 REVOKE ALL ON FUNCTION kafka.relay_note_rewrite(kafka.relay_table, jsonb, boolean, text) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_release(subscription oid) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	UPDATE kafka.relay SET heartbeat = heartbeat - 'at', released = jsonb_build_object('is', 'released',
+		'position', pg_replication_origin_progress('pg_' || subscription, true),
+		'digests', (SELECT jsonb_object_agg("table"::text, kafka.relay_digest_by_names(description))
+			FROM kafka.relay_table WHERE doubt IS NULL))
+$$;
+COMMENT ON FUNCTION kafka.relay_release(oid) IS 'internal: stores that the source is released';
+REVOKE ALL ON FUNCTION kafka.relay_release(oid) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_renumber_notes(notes jsonb) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
+	WITH lost AS (
+		SELECT n -> 'note' AS note, t.description AS d, coalesce(t.source_oid, 0)::bigint AS id
+		FROM jsonb_array_elements(notes) n LEFT JOIN kafka.relay_table t ON t."table"::text = n #>> '{note, name}'
+		WHERE NOT n ? 'until' AND n #>> '{note, is}' <> 'type'
+	), ids AS (SELECT note -> 'oid' AS former, max(id) AS root FROM lost GROUP BY 1)
+	SELECT jsonb_agg(jsonb_build_object('note', CASE note ->> 'is'
+		WHEN 'copy' THEN note || jsonb_strip_nulls(jsonb_build_object('oid', id, 'root', root,
+			'last_column', d -> 'last_column', 'shape', kafka.relay_digest_shape(d, d -> 'last_column'),
+			'membership', d -> 'membership'))
+		WHEN 'table' THEN note || jsonb_strip_nulls(jsonb_build_object('oid', id, 'hidden', (
+			SELECT jsonb_agg(CASE WHEN h ->> 'name' = ANY (kafka.relay_list_columns(d)) THEN h - 'number' ELSE h END)
+			FROM jsonb_array_elements(note -> 'hidden') h)))
+		ELSE note END))
+	FROM lost LEFT JOIN ids ON former = note -> 'root'
+$$;
+COMMENT ON FUNCTION kafka.relay_renumber_notes(jsonb) IS 'internal: the notes of a released relay, with today''s OIDs';
+REVOKE ALL ON FUNCTION kafka.relay_renumber_notes(jsonb) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_stamp_notes() RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -987,6 +1139,22 @@ BEGIN
 	END LOOP;
 END $$;
 COMMENT ON FUNCTION kafka.relay_tidy_supply(boolean) IS 'internal: ends and forgets the reads for pipelines';
+
+CREATE FUNCTION kafka.relay_trust_copies(digests jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+	UPDATE kafka.relay_table
+	SET doubt = CASE WHEN is_supplied OR NOT inserts_only THEN 'its source was released for an upgrade' END,
+		doubt_kind = CASE WHEN is_supplied THEN 'new_file' ELSE 'verification' END::kafka.relay_doubt_kind,
+		difference = kafka.relay_difference(CASE WHEN is_supplied THEN 'keys' ELSE 'same' END),
+		description = description || jsonb_build_object('vouched', doubts),
+		lost = NOT inserts_only AND "table" NOT IN (
+			SELECT copy FROM kafka.pipeline p, kafka.relay_list_roots(p.pipeline_id) r, kafka.pipeline_table o
+			WHERE (o.pipeline_id, o."table") = (p.pipeline_id, r.root) AND o.options ->> 'route' = 'outbox')
+	WHERE doubt IS NOT NULL AND filled AND obstacle IS NULL AND (is_supplied OR difference = 0)
+		AND digests ->> "table"::text = kafka.relay_digest_by_names(description)
+$$;
+COMMENT ON FUNCTION kafka.relay_trust_copies(jsonb) IS 'internal: turns the doubts of a new slot into comparisons';
+REVOKE ALL ON FUNCTION kafka.relay_trust_copies(jsonb) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_warn_of_backlog(relation jsonb, commit_lsn pg_lsn) RETURNS pg_lsn
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$

@@ -205,7 +205,9 @@ conclude(Oid relid, TkWarningKind kind, const char *what)
 	}
 	if (what == NULL || (leaves = tk_make_oid_set(leaves)) == NIL)
 		return;
-	warning.loses_no_rows = true;
+
+	/* A restore may have left rows out, whose keys auto_repair must not delete. */
+	warning.loses_no_rows = has_new_file;
 	warning.members = has_stale_keys ? NIL : leaves;
 	warning.reason = psprintf("table %s %s, and its topic %s", tk_qualified_name(relid),
 							  has_new_file ? "has got a new file at the source" :

@@ -127,7 +127,11 @@ DECLARE
 	progress text := (SELECT progress_topic FROM kafka.pipeline_state WHERE pipeline_id = p.pipeline_id);
 	adoption jsonb := (SELECT r.adoption FROM kafka.relay r);
 BEGIN
-	IF (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = p.pipeline_id) THEN
+	IF (SELECT released IS NOT NULL FROM kafka.relay) THEN
+		reason := 'sends nothing yet, because the lost relay has released its source';
+		hint := 'The view kafka.relays says how to go on.';
+		RETURN;
+	ELSIF (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = p.pipeline_id) THEN
 		RETURN;
 	END IF;
 	SELECT 'sends nothing yet, because ' || string_agg(cause, ', and ' ORDER BY rank),
@@ -309,7 +313,8 @@ BEGIN
 	INSERT INTO kafka.snapshot_end
 	SELECT id, root FROM kafka.relay_list_debts(p) WHERE p.options @> '{"snapshot_metadata": true}'
 	GROUP BY root HAVING NOT bool_or(owes_rows);
-	UPDATE kafka.relay_heir SET sent_lsn = least(sent, (adoption ->> 'trusted')::pg_lsn), lsn_shift = shift
+	UPDATE kafka.relay_heir
+	SET sent_lsn = least(sent, (adoption ->> 'trusted')::pg_lsn, (adoption ->> 'described')::pg_lsn), lsn_shift = shift
 	WHERE pipeline_id = id;
 END $$;
 COMMENT ON FUNCTION kafka.relay_finish_heir(integer, pg_lsn, bigint) IS 'internal: gives a pipeline its position';

@@ -70,6 +70,9 @@ BEGIN
 		AND (SELECT relreplident::text FROM pg_class WHERE oid = relid) <> lower(left(identity, 1))
 		AND (received -> 'identity' IS DISTINCT FROM earlier -> 'identity' OR identity = 'NOTHING'
 			OR earlier ? 'provisional')
+		-- After an upgrade of the source a stored copy keeps its FULL, which the user may have set for old values.
+		AND (earlier IS NOT NULL OR identity = 'NOTHING' OR NOT EXISTS (SELECT FROM kafka.relay_table, pg_class c
+			WHERE "table" = relid AND is_stored AND c.oid = relid AND c.relreplident = 'f'))
 	THEN
 		EXECUTE format('ALTER TABLE %s REPLICA IDENTITY %s', relid, identity);
 	END IF;

@@ -102,7 +102,8 @@ settle_doubt(void *arg)
 	TkDoubt    *doubt = read->doubt;
 	bool		is_empty = probe_source(read);
 	TkTextRows	known = tk_relay_query("SELECT is_empty AND NOT has_unseen_rows, had_wrong_rows, keeps_rows, "
-									   "description -> 'old_toasted' = to_jsonb(doubts) "
+									   "description -> 'old_toasted' = to_jsonb(doubts), "
+									   "description -> 'vouched' = to_jsonb(doubts) "
 									   "FROM kafka.relay_table" OF_DOUBT "FOR UPDATE",
 									   TK_ARGS(doubt->copy_oid, doubt->count));
 	bool		was_empty = tk_bool_at(known, 0, 0);
@@ -115,6 +116,7 @@ settle_doubt(void *arg)
 	doubt->had_wrong_rows = tk_bool_at(known, 0, 1);
 	if (strcmp(doubt->kind, "new_file") == 0)
 		tk_request_silent_comparison(doubt->table.copy, doubt->difference == TK_COPY_VALUES,
+									 tk_bool_at(known, 0, 4) ? TK_TRUST_USER :
 									 tk_bool_at(known, 0, 3) ? TK_TRUST_TOASTED : TK_TRUST_NOTHING);
 	else if (strcmp(doubt->kind, "refill") != 0)
 		warn_pipelines(doubt, is_empty && was_empty);
