@@ -26,6 +26,8 @@
 ##   make scenarios          10,000 random schemas and migrations, without and with auto_repair (test/generator/README)
 ##   make relayed-scenarios  2,000 of them in a source that has both a pipeline and a relay, whose records must agree
 ##   make night              a relay under load for 90 minutes (TK_MINUTES), whose memory and disk must level off
+##   make year               a relay under load meets routine work at its source in random order, which must cost no
+##                           needless record or read; TK_ROUNDS (4), TK_ROWS (50,000) and TK_EVENTS=repack,upgrade
 ##   make operated-relay     a relay under load takes over from Debezium, and meets restarts, migrations, a new password
 ##                           and a failover (with micromamba); TK_ROWS sets the size of its large table (a million)
 ##   make bounds             the test of large and many at full size (15 minutes, 10 GB of disk); smaller in "make
@@ -81,7 +83,7 @@ ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
 OWN_GOALS = check check-all times quick lint cassert updates stored-records demo deb dist bench bounds matrix \
 	packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs simulate \
 	indent indent-check bench-short peers figures connectors frameworks applications neighbours citus container \
-	demo-relay old-libcurl relayed-scenarios operated-relay night schema help $(ONE_TEST)
+	demo-relay old-libcurl relayed-scenarios operated-relay night year schema help $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
 .PHONY: $(MAKECMDGOALS)
@@ -207,6 +209,10 @@ relayed-scenarios:
 
 night:
 	@TK_MINUTES=$(or $(TK_MINUTES),90) TK_TEST_LIMIT=86400 test/check tap managed/relay_night.pl
+
+year:
+	@TK_ROUNDS=$(or $(TK_ROUNDS),4) TK_ROWS=$(or $(TK_ROWS),50000) TK_TEST_LIMIT=7200 \
+		test/check all tap managed/relay_year.pl
 
 operated-relay:
 	@test/operate
