@@ -88,6 +88,22 @@ BEGIN
 		WHERE c.oid = relid AND c.relkind = 'r' LIMIT 1);
 END $$;
 
+-- Returns the only columns whose values a rewrite in this transaction can have changed.  Younger transactions may add
+-- others.  A rewrite writes the catalog rows of more columns than it alters, and two kinds of these are left out:
+--
+-- - A column that has an older index, because ALTER ... TYPE creates each index of its column again.
+-- - A column whose "missing" value was cleared after the table had got its new file.  ALTER ... TYPE clears them first.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_altered_columns(relid oid) RETURNS smallint[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN ARRAY(
+		SELECT DISTINCT attnum FROM pg_attribute a
+		WHERE attrelid = relid AND attnum > 0 AND age(xmin) <= 0
+			AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = relid AND attnum = ANY (indkey) AND age(xmin) > 0)
+			AND NOT EXISTS (SELECT FROM pg_class
+				WHERE oid = relid AND xmin = a.xmin AND cmin::text::bigint < a.cmin::text::bigint));
+END $$;
+
 -- Returns the descriptions of the table's types, and then that of the table.  A new "file" or "membership" tells the
 -- relay that rows may have changed outside the stream.  A table that isn't in the right publication has no
 -- "membership", and then "inserts_published" says that the stream has its inserts nevertheless.  siblings.sql must know
@@ -240,10 +256,8 @@ BEGIN
 			marks := marks || jsonb_build_object('attached_empty', kafka_relay_NAME.is_empty(relid));
 		END IF;
 
-		-- A rewrite can have changed the values of only these columns.  Younger transactions may add others.
 		IF NOT late AND former IS NOT NULL THEN
-			marks := marks || jsonb_build_object('altered_columns', ARRAY(
-				SELECT DISTINCT attnum FROM pg_attribute WHERE attrelid = relid AND attnum > 0 AND age(xmin) <= 0));
+			marks := marks || jsonb_build_object('altered_columns', kafka_relay_NAME.list_altered_columns(relid));
 		END IF;
 
 		-- If a table is older than the patterns, its earlier changes were not wanted.
