@@ -144,18 +144,19 @@ ROLLBACK;
 COMMIT;
 \\endif
 SQL
-	$writers = IPC::Run::start([ qw(pgbench -n -U app -c 2 -R 10 -T 7200 -f), $script, $source->connstr('postgres') ],
+	$writers = IPC::Run::start(
+		[ qw(pgbench -n -U app -c 2 -T 7200 -R), by_tier(4, 20), '-f', $script, $source->connstr('postgres') ],
 		'<', \undef);
 	await_writes($source);
 	return;
 }
 
-# Returns when the writers have committed five more transactions.
+# Returns when the writers have committed three more transactions.
 sub await_writes
 {
 	my ($source) = @_;
 	my $sql      = q(SELECT count(*) FROM audit.journal WHERE name = 'outbox');
-	my $wanted   = query($source, $sql) + 5;
+	my $wanted   = query($source, $sql) + 3;
 
 	wait_until { query($source, $sql) >= $wanted } 'more writes';
 	return;

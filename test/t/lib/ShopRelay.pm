@@ -23,7 +23,8 @@ my $patterns      = q(include => 'public\..*');
 my $without_first = 'public\.(documents|payments|refunds)';
 my %common        = (follow => 'name', auto_repair => 'all', resend_history => \0);
 my %pipelines     = (
-	year => { %common, include => 'public\..*', exclude => $without_first, tables => { outbox => { route => 'outbox' } } },
+	year =>
+	  { %common, include => 'public\..*', exclude => $without_first, tables => { outbox => { route => 'outbox' } } },
 	year_new =>
 	  { %common, include => $without_first, snapshot => 'none', topic_config => { 'cleanup.policy' => 'compact' } });
 

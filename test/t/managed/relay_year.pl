@@ -32,8 +32,8 @@ my $serial   = 0;
 
 my %has_retention = map { $_ => 1 } qw(customers orders returns visits);
 
-# The warnings that are true, and that nobody dismisses; the ids of the visits in detached partitions
-my (%is_true, %is_detached);
+# The warnings that are true, and that nobody dismisses; the detached partitions, and the ids of their visits
+my (%is_true, %detached, %is_detached);
 
 sub at_source { my ($sql) = @_; return query($shop->source, $sql); }
 sub migrate   { my (@statements) = @_; at_source("SET ROLE app; $_") foreach @statements; return; }
@@ -94,8 +94,13 @@ sub hold_writers
 my @interrupted = (interrupted => ['documents']);
 
 sub vacuum_full { migrate(map { "VACUUM FULL $_" } @TABLES, 'outbox'); return; }
-sub cluster     { migrate(map { "CLUSTER $_ USING ${_}_pkey" } grep({ !/visits/ } @TABLES), list_partitions()); return; }
 sub reindex     { migrate('REINDEX SCHEMA public', 'REINDEX TABLE CONCURRENTLY orders'); return; }
+
+sub cluster
+{
+	migrate(map { "CLUSTER $_ USING ${_}_pkey" } grep({ !/visits/ } @TABLES), list_partitions());
+	return;
+}
 
 sub repack
 {
@@ -119,7 +124,8 @@ sub doubtful_file
 }
 
 # VACUUM FULL follows a rewrite that no event trigger has reported, and that has changed one value. The comparison that
-# finds it is followed by that of the repair. A rewrite may also have changed the values that orders has placeholders for.
+# finds it is followed by that of the repair. The repair also sends the orders whose records have placeholders,
+# because the rewrite may have changed these values.
 sub hidden_rewrite
 {
 	my @tables = by_tier(['payments'], [qw(customers documents orders payments visits)])->@*;
@@ -159,6 +165,14 @@ sub crash_source
 }
 
 sub kafka_outage
+{
+	$shop->kafka->suspend;
+	relay_becomes($shop->relay, qr/^running\|the source keeps its WAL until pipeline/, 'the relay waits for Kafka');
+	$shop->kafka->resume;
+	return @interrupted;
+}
+
+sub restart_kafka
 {
 	$shop->kafka->stop;
 	await_writes($shop->source);
@@ -225,6 +239,7 @@ sub detach_partition
 
 	migrate("UPDATE partman.part_config SET retention = '$days days'", 'SELECT partman.run_maintenance()');
 	isnt((list_partitions())[0], $oldest, 'pg_partman has detached the oldest partition');
+	$detached{$oldest} = 1;
 	$is_detached{$_} = 1 foreach split /\n/, at_source("SELECT id FROM $oldest");
 	return (warned => ['visits partition_removed']);
 }
@@ -263,7 +278,9 @@ sub upgrade_beside_writes
 		upgrade_source($shop->relay, $shop->source, 'source_' . ++$serial,
 			by => $upgrade, configuration => $ShopRelay::SOURCE_SETTINGS, administrator => 'admin');
 	});
-	return (compared => \@TABLES, resent => \@tables);
+
+	# Only a second read tells that the keys of a detached partition are stale.
+	return (compared => [ @TABLES, keys %detached, %detached ? 'visits' : () ], resent => \@tables);
 }
 
 sub upgrade       { return upgrade_beside_writes(qw(refunds returns)); }
@@ -272,7 +289,7 @@ sub false_upgrade { return upgrade_beside_writes(qw(customers orders visits)); }
 my @short = qw(repack+vacuum_full+new_partition+nullable_column default_column+computed_column
   cluster+reindex+detach_partition restart_relay+restart_source+new_password+kafka_outage doubtful_file
   hidden_rewrite+rewrite+rewrite_key lost_volume upgrade);
-my @long = (map({ split /\+/ } @short), qw(crash_relay crash_source false_upgrade));
+my @long = (map({ split /\+/ } @short), qw(restart_kafka crash_relay crash_source false_upgrade));
 
 #
 # The checks after each event
@@ -296,7 +313,8 @@ sub list_excess
 sub list_wrong_changes
 {
 	my ($found, $expected) = @_;
-	my @wrong = grep { $json->encode($found->{$_}) ne $json->encode($expected->{$_}) } uniq keys %$found, keys %$expected;
+	my @wrong =
+	  grep { $json->encode($found->{$_}) ne $json->encode($expected->{$_}) } uniq keys %$found, keys %$expected;
 
 	return join "\n", map { "$_: " . $json->encode([ $found->{$_}, $expected->{$_} ]) } splice @wrong, 0, 3;
 }
@@ -330,8 +348,8 @@ sub limit_records
 }
 
 # A comparison reads a table once, and a few rows again: the last keys, and rows that have just changed. A repair reads
-# each row that it sends three more times, to confirm the difference, to send the row, and to check the result. If that
-# is a third of the table, it confirms and checks by reading all rows.
+# each row that differs in up to three more rounds, then to send it, and once to check the result. If these rows are a
+# third of the table, a round reads all rows. The consumer takes some records of a repair for fetched values.
 sub limit_reads
 {
 	my ($allowed, $counts) = @_;
@@ -339,11 +357,11 @@ sub limit_reads
 
 	$limits{$_} += $counts->{fetches}{$_} // 0 foreach uniq @{ $allowed->{interrupted} };
 	$limits{$_} += int(1.1 * count_rows($_)) + 10 foreach @{ $allowed->{compared} };
-	foreach my $table (keys %{ $counts->{further} })
+	foreach my $table (uniq map { @{ $allowed->{$_} } } qw(repaired mended))
 	{
-		my $sent = $counts->{further}{$table};
+		my $sent = ($counts->{further}{$table} // 0) + ($counts->{fetches}{$table} // 0);
 
-		$limits{$table} += $sent + 2 * (3 * $sent > $rows ? count_rows($table) : $sent);
+		$limits{$table} += $sent + 4 * (3 * $sent > $rows ? count_rows($table) : $sent);
 	}
 	return \%limits;
 }
