@@ -423,13 +423,16 @@ tk_report_abandoned_topics(const TkDefinition *d)
 	}
 }
 
+/* The warning "skipped" has the same members for another reason: see TK_ONLY_REWRITTEN. */
+#define PRESUMED_KINDS (TK_ALL_WARNINGS & ~TK_WARNING_BIT(TK_WARNING_SKIPPED))
+
 List *
 tk_list_presumed_used(const TkDefinition *d)
 {
 	List	   *relids = NIL;
 	ListCell   *lc;
 
-	foreach(lc, tk_list_warnings(d, "member", InvalidOid, TK_ALL_WARNINGS))
+	foreach(lc, tk_list_warnings(d, "member", InvalidOid, PRESUMED_KINDS))
 		relids = lappend_oid(relids, DatumGetObjectId(tk_get_value(lfirst(lc), "table")));
 	return tk_make_oid_set(relids);
 }
@@ -454,10 +457,14 @@ forget_earlier_keys(const TkSentTable *table, const TkRow *warning)
 void
 tk_withdraw_presumed_use(const TkSentTable *table)
 {
-	const TkRow *warning = tk_find_row("warning", TK_CELLS(TK_OF_PIPELINE(table->d->pipeline_id),
-														   TK_CELL("member", ObjectIdGetDatum(InvalidOid)),
-														   TK_CELL("table", ObjectIdGetDatum(table->relid))));
+	const TkRow *warning = NULL;
+	ListCell   *lc;
 
+	foreach(lc, tk_list_warnings(table->d, "table", table->relid, PRESUMED_KINDS))
+	{
+		if (!OidIsValid(DatumGetObjectId(tk_get_value(lfirst(lc), "member"))))
+			warning = lfirst(lc);
+	}
 	if (warning == NULL || !tk_delete_row(warning))
 		return;
 	tk_recount_warnings_at_commit();
