@@ -40,6 +40,8 @@ REVOKE ALL ON FUNCTION kafka.relay_finds_lost(name, text) FROM PUBLIC;
 
 DROP FUNCTION kafka.relay_compare_options(jsonb, jsonb);
 
+DROP FUNCTION kafka.relay_list_first_warnings(kafka.pipeline, text);
+
 CREATE OR REPLACE FUNCTION kafka.relay_adopt(notes jsonb, shapes jsonb, confirmed pg_lsn, described pg_lsn, history text,
 	timelines text)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -680,13 +682,26 @@ DECLARE
 			THEN 'the source has lost transactions that the lost relay had sent'
 		WHEN sent < (adoption ->> 'confirmed')::pg_lsn
 			THEN 'the slot of its lost relay no longer has transactions that Kafka may lack' END;
+	w record;
 BEGIN
 	-- Calls such as set_table() have only restored the lost pipeline's definition.
 	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind = 'redefined'
 		AND NOT EXISTS (SELECT FROM kafka.relay_list_differences(p));
-	PERFORM kafka.relay_warn(id, root, kind, why, members) FROM kafka.relay_list_first_warnings(p, gap);
+
+	-- A warning that has outlasted its repair causes no further one, and that of a rewrite sends no old rows.
+	FOR w IN SELECT * FROM kafka.relay_list_heirs_warnings(p, gap) LOOP
+		PERFORM kafka.relay_warn(id, w.root, w.kind, w.why, w.members);
+		UPDATE kafka.warning
+		SET member = CASE WHEN w.repair ? 'only_rewritten' AND member = w.root THEN 0 ELSE member END,
+			(tried_with, failures, auto_repair) = (SELECT (w.repair -> 'tried_with')::bigint, 0,
+				'the repair on the lost relay has left this warning' WHERE w.repair ? 'tried_with')
+		WHERE pipeline_id = id AND "table" = w.root AND kind = w.kind AND w.repair IS NOT NULL;
+	END LOOP;
 	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox)
 	FROM kafka.relay_list_debts(p) WHERE is_leaf;
+	UPDATE kafka.snapshot SET cancelled = true
+	WHERE pipeline_id = id
+		AND "table" IN (SELECT copy FROM kafka.relay_list_debts(p) WHERE note ? 'cancelled' AND NOT owes_rows);
 	INSERT INTO kafka.snapshot_end
 	SELECT id, root FROM kafka.relay_list_debts(p) WHERE p.options @> '{"snapshot_metadata": true}'
 	GROUP BY root HAVING NOT bool_or(owes_rows);
@@ -875,6 +890,54 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_differences(kafka.pipeline) IS
 'internal: how a pipeline differs from the lost one';
 
+CREATE FUNCTION kafka.relay_list_heirs_warnings(p kafka.pipeline, gap text, OUT root regclass, OUT kind text,
+	OUT why text, OUT members regclass[], OUT repair jsonb)
+RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH debts AS MATERIALIZED (SELECT * FROM kafka.relay_list_debts(p)), lost AS (
+		SELECT c.*, coalesce(r."table", to_regclass(t.note ->> 'name')) AS root
+		FROM kafka.relay_list_lost(p.name, 'copy') c
+			JOIN kafka.relay_list_lost(p.name, 'table') t ON t.is_current AND t.id = (c.note ->> 'root')::oid
+			LEFT JOIN kafka.relay_table r ON r.source_oid = t.id AND r."table" IN (SELECT root FROM debts)
+	), causes (rank, root, kind, why, member) AS (
+		SELECT 1, root, 'skipped', gap, NULL::regclass FROM debts WHERE gap IS NOT NULL
+		UNION ALL
+		SELECT 2, root, kind, 'it had this warning when its relay was lost', NULL
+		FROM debts, jsonb_array_elements_text(note -> 'warnings') kind
+		UNION ALL
+		SELECT 3, root, CASE WHEN is_outbox THEN 'skipped' ELSE 'rows_missing' END,
+			'its snapshot had not ended when its relay was lost', CASE WHEN NOT is_outbox THEN copy END
+		FROM debts JOIN kafka.relay_table ON "table" = copy
+		WHERE owes_rows AND (note IS NOT NULL OR (is_outbox AND NOT adopted_shape ? 'new'))
+		UNION ALL
+		SELECT 3, root, 'renamed', format('it had the topic %s when its relay was lost', pair.lost -> 'topic'), NULL
+		FROM kafka.relay_pair_tables(p) pair
+		WHERE is_current AND own -> 'oid' = pair.lost -> 'oid' AND own -> 'topic' <> pair.lost -> 'topic'
+		UNION ALL
+		SELECT 3, root, 'replaced', 'its topic has records, although the lost pipeline did not send it', NULL
+		FROM debts JOIN kafka.published() s ON s."table" = copy JOIN kafka.written_topic USING (pipeline_id, topic)
+		WHERE pipeline_id = p.pipeline_id AND note IS NULL
+		UNION ALL
+		SELECT 4, root, 'skipped', 'its relay was lost amid a comparison', NULL FROM debts WHERE note ? 'doubted'
+		UNION ALL
+		SELECT 5, root, 'value_missing', 'its relay was lost before it had fetched some rows', NULL
+		FROM lost WHERE note ? 'wanted'
+		UNION ALL
+		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL
+		FROM debts JOIN kafka.relay_table t ON "table" = copy
+		WHERE (has_migrated AND NOT is_outbox) OR note -> 'membership' <> coalesce(t.description -> 'membership', '0')
+		UNION ALL
+		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL
+		FROM lost LEFT JOIN kafka.relay_table t ON t.source_oid = id
+		WHERE NOT EXISTS (SELECT FROM debts d WHERE d.root = lost.root AND d.copy = t."table")
+			AND (t."table" IS NOT NULL OR (is_current AND root NOT IN (SELECT root FROM debts WHERE is_outbox))))
+	SELECT root, kind, (array_agg(why ORDER BY rank))[1],
+		CASE WHEN bool_and(member IS NOT NULL) THEN array_agg(member) ELSE '{}' END,
+		CASE WHEN bool_and(rank = 2) THEN (SELECT note -> 'repairs' -> kind FROM debts WHERE copy = causes.root) END
+	FROM causes WHERE root IN (SELECT root FROM debts) GROUP BY 1, 2 ORDER BY 1, 2
+$$;
+COMMENT ON FUNCTION kafka.relay_list_heirs_warnings(kafka.pipeline, text) IS 'internal: the warnings of an heir';
+REVOKE ALL ON FUNCTION kafka.relay_list_heirs_warnings(kafka.pipeline, text) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_list_notes() RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 	SELECT jsonb_build_object('is', 'relay', 'history', heartbeat -> 'proven', 'confirm', confirm, 'store', store)
@@ -934,19 +997,27 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 				OR (s."table" IS NOT NULL AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
 					AND (s.number IS NULL OR copy NOT IN (SELECT kafka.relay_list_supplied(p.pipeline_id))))
 				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
+		'cancelled', nullif(s.cancelled, false),
 		'doubted', nullif((t.doubt IS NOT NULL AND t.doubt_kind > 'refill'
 				AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')))
 			OR copy IN (SELECT "table" FROM kafka.relay_comparison WHERE pipeline_id = p.pipeline_id), false),
 		'wanted', nullif(copy IN (SELECT kafka.relay_list_passed_wanted(p.pipeline_id)), false),
 		'storage', CASE WHEN root IS NOT NULL THEN kafka.relay_note_file(t.description) END,
 		'membership', t.description -> 'membership', 'old_rows', nullif(kafka.relay_needs_old_rows(t), false),
-		'warnings', w.kinds))
+		'warnings', w.kinds, 'repairs', w.repairs))
 	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table t ON t."table" = copy
 		LEFT JOIN kafka.relay_table r ON r."table" = root
 		LEFT JOIN kafka.snapshot s ON s.pipeline_id = p.pipeline_id AND s."table" = copy
-		LEFT JOIN (SELECT "table", jsonb_agg(DISTINCT kind) AS kinds FROM kafka.warning
-			WHERE pipeline_id = p.pipeline_id AND NOT dismissed
-				AND kind <> 'kept_hidden' GROUP BY 1) w ON w."table" = copy
+		LEFT JOIN (
+			SELECT "table", jsonb_agg(kind ORDER BY kind), jsonb_object_agg(kind, repair) FILTER (WHERE repair <> '{}')
+			FROM (
+				SELECT "table", kind, jsonb_strip_nulls(jsonb_build_object(
+					'only_rewritten', nullif(max(member) = 0, false),
+					'tried_with', CASE WHEN min(tried_with) = max(tried_with)
+						AND bool_and(failures IS NOT DISTINCT FROM 0 AND retry_at IS NULL) THEN min(tried_with) END))
+				FROM kafka.warning WHERE pipeline_id = p.pipeline_id AND NOT dismissed AND kind <> 'kept_hidden'
+				GROUP BY 1, 2) k ("table", kind, repair)
+			GROUP BY 1) w ("table", kinds, repairs) ON w."table" = copy
 $$;
 COMMENT ON FUNCTION kafka.relay_note_copies(kafka.pipeline) IS 'internal: the notes on what a pipeline still owes';
 

@@ -243,9 +243,9 @@ COMMENT ON FUNCTION kafka.relay_list_debts(kafka.pipeline) IS 'internal: the wor
 
 -- Returns the warnings with which a pipeline begins, the gravest cause of each kind first.  gap: why changes of all
 -- tables may be missing, or null.  The last branch finds the partitions that are gone, and the tables that were
--- replaced.
-CREATE FUNCTION kafka.relay_list_first_warnings(p kafka.pipeline, gap text, OUT root regclass, OUT kind text,
-	OUT why text, OUT members regclass[])
+-- replaced.  repair: how far auto_repair had come, for a warning that has no new cause.
+CREATE FUNCTION kafka.relay_list_heirs_warnings(p kafka.pipeline, gap text, OUT root regclass, OUT kind text,
+	OUT why text, OUT members regclass[], OUT repair jsonb)
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH debts AS MATERIALIZED (SELECT * FROM kafka.relay_list_debts(p)), lost AS (
 		SELECT c.*, coalesce(r."table", to_regclass(t.note ->> 'name')) AS root
@@ -285,10 +285,11 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 		WHERE NOT EXISTS (SELECT FROM debts d WHERE d.root = lost.root AND d.copy = t."table")
 			AND (t."table" IS NOT NULL OR (is_current AND root NOT IN (SELECT root FROM debts WHERE is_outbox))))
 	SELECT root, kind, (array_agg(why ORDER BY rank))[1],
-		CASE WHEN bool_and(member IS NOT NULL) THEN array_agg(member) ELSE '{}' END
+		CASE WHEN bool_and(member IS NOT NULL) THEN array_agg(member) ELSE '{}' END,
+		CASE WHEN bool_and(rank = 2) THEN (SELECT note -> 'repairs' -> kind FROM debts WHERE copy = causes.root) END
 	FROM causes WHERE root IN (SELECT root FROM debts) GROUP BY 1, 2 ORDER BY 1, 2
 $$;
-COMMENT ON FUNCTION kafka.relay_list_first_warnings(kafka.pipeline, text) IS 'internal: the warnings of an heir';
+COMMENT ON FUNCTION kafka.relay_list_heirs_warnings(kafka.pipeline, text) IS 'internal: the warnings of an heir';
 
 -- The worker calls this when it has fenced the lost pipeline.  sent: the source's position in the progress record, or
 -- 0/0.  shift: lifts the pipeline's positions above those of the lost one.
@@ -303,13 +304,26 @@ DECLARE
 			THEN 'the source has lost transactions that the lost relay had sent'
 		WHEN sent < (adoption ->> 'confirmed')::pg_lsn
 			THEN 'the slot of its lost relay no longer has transactions that Kafka may lack' END;
+	w record;
 BEGIN
 	-- Calls such as set_table() have only restored the lost pipeline's definition.
 	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind = 'redefined'
 		AND NOT EXISTS (SELECT FROM kafka.relay_list_differences(p));
-	PERFORM kafka.relay_warn(id, root, kind, why, members) FROM kafka.relay_list_first_warnings(p, gap);
+
+	-- A warning that has outlasted its repair causes no further one, and that of a rewrite sends no old rows.
+	FOR w IN SELECT * FROM kafka.relay_list_heirs_warnings(p, gap) LOOP
+		PERFORM kafka.relay_warn(id, w.root, w.kind, w.why, w.members);
+		UPDATE kafka.warning
+		SET member = CASE WHEN w.repair ? 'only_rewritten' AND member = w.root THEN 0 ELSE member END,
+			(tried_with, failures, auto_repair) = (SELECT (w.repair -> 'tried_with')::bigint, 0,
+				'the repair on the lost relay has left this warning' WHERE w.repair ? 'tried_with')
+		WHERE pipeline_id = id AND "table" = w.root AND kind = w.kind AND w.repair IS NOT NULL;
+	END LOOP;
 	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox)
 	FROM kafka.relay_list_debts(p) WHERE is_leaf;
+	UPDATE kafka.snapshot SET cancelled = true
+	WHERE pipeline_id = id
+		AND "table" IN (SELECT copy FROM kafka.relay_list_debts(p) WHERE note ? 'cancelled' AND NOT owes_rows);
 	INSERT INTO kafka.snapshot_end
 	SELECT id, root FROM kafka.relay_list_debts(p) WHERE p.options @> '{"snapshot_metadata": true}'
 	GROUP BY root HAVING NOT bool_or(owes_rows);

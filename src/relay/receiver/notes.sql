@@ -112,19 +112,27 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 				OR (s."table" IS NOT NULL AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
 					AND (s.number IS NULL OR copy NOT IN (SELECT kafka.relay_list_supplied(p.pipeline_id))))
 				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
+		'cancelled', nullif(s.cancelled, false),
 		'doubted', nullif((t.doubt IS NOT NULL AND t.doubt_kind > 'refill'
 				AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')))
 			OR copy IN (SELECT "table" FROM kafka.relay_comparison WHERE pipeline_id = p.pipeline_id), false),
 		'wanted', nullif(copy IN (SELECT kafka.relay_list_passed_wanted(p.pipeline_id)), false),
 		'storage', CASE WHEN root IS NOT NULL THEN kafka.relay_note_file(t.description) END,
 		'membership', t.description -> 'membership', 'old_rows', nullif(kafka.relay_needs_old_rows(t), false),
-		'warnings', w.kinds))
+		'warnings', w.kinds, 'repairs', w.repairs))
 	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table t ON t."table" = copy
 		LEFT JOIN kafka.relay_table r ON r."table" = root
 		LEFT JOIN kafka.snapshot s ON s.pipeline_id = p.pipeline_id AND s."table" = copy
-		LEFT JOIN (SELECT "table", jsonb_agg(DISTINCT kind) AS kinds FROM kafka.warning
-			WHERE pipeline_id = p.pipeline_id AND NOT dismissed
-				AND kind <> 'kept_hidden' GROUP BY 1) w ON w."table" = copy
+		LEFT JOIN (
+			SELECT "table", jsonb_agg(kind ORDER BY kind), jsonb_object_agg(kind, repair) FILTER (WHERE repair <> '{}')
+			FROM (
+				SELECT "table", kind, jsonb_strip_nulls(jsonb_build_object(
+					'only_rewritten', nullif(max(member) = 0, false),
+					'tried_with', CASE WHEN min(tried_with) = max(tried_with)
+						AND bool_and(failures IS NOT DISTINCT FROM 0 AND retry_at IS NULL) THEN min(tried_with) END))
+				FROM kafka.warning WHERE pipeline_id = p.pipeline_id AND NOT dismissed AND kind <> 'kept_hidden'
+				GROUP BY 1, 2) k ("table", kind, repair)
+			GROUP BY 1) w ("table", kinds, repairs) ON w."table" = copy
 $$;
 COMMENT ON FUNCTION kafka.relay_note_copies(kafka.pipeline) IS 'internal: the notes on what a pipeline still owes';
 
