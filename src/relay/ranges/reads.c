@@ -24,9 +24,17 @@
 #define LEAST_PATIENCE_MS 200
 #define MOST_PATIENCE_MS 12800
 
+#define REQUEST "'kafka_relay.request'"
+#define SET_REQUEST(request, keys) \
+	"set_config(" REQUEST ", (" request " || jsonb_strip_nulls(jsonb_build_object('keys', " keys "::text)))::text, " \
+	"true) IS NULL"
+
 /*
  * The lock comes before the snapshot, which hence has the table's present columns and file.  If the connection goes
  * silent, the source releases both by itself.  A single row may take any time.
+ *
+ * pg_stat_statements keeps the literals of a COPY, so each read would get an entry there, with its keys.  A read
+ * therefore takes its request from a setting.
  */
 #define BEGIN_READ \
 	"BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ; %s SET LOCAL lock_timeout = 100; " \
@@ -34,7 +42,8 @@
 	"SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL work_mem = '32MB'; " \
 	"SET LOCAL enable_tidscan = on; SET LOCAL enable_indexscan = on; LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; " \
 	"SELECT b.snapshot, b.digests, b.call, b.rest, q -> 'until' @> 'null', " \
-	"set_config('statement_timeout', CASE q ->> 'limit' WHEN '1' THEN '0' ELSE '750' END, true) " \
+	"set_config('statement_timeout', CASE q ->> 'limit' WHEN '1' THEN '0' ELSE '750' END, true), " \
+	SET_REQUEST("q", "%s") " " \
 	"FROM (VALUES (%s::jsonb)) v (q), %s.begin_read(%s, %s::jsonb ->> 'reader', q) b"
 
 #define HAS_DIGESTS \
@@ -60,14 +69,19 @@ tk_watch_reads(void)
 	tk_keep_watch();
 }
 
-/* Completes "until" in the request, for the next ranges. */
+/*
+ * Completes "until" in the request, for the next ranges.  The code of the table's owner may have changed settings by
+ * then, and the next statement of this transaction relies on two of them.
+ */
 static void
 find_bounds(TkRead *read, const char *call)
 {
-	const char *sql = psprintf("SELECT $1::jsonb || to_jsonb(r) FROM %s$1::jsonb || '{\"bounds\": true}', NULL::%s[]) "
-							   "r (until text[])", call, read->doubt->name);
+	const char *sql = psprintf("SELECT $1::jsonb || to_jsonb(r), " SET_REQUEST("$1::jsonb || to_jsonb(r)", "$2") ", "
+							   "set_config('search_path', 'pg_catalog, pg_temp', true) "
+							   "FROM %s$1::jsonb || '{\"bounds\": true}', NULL::%s[]) r (until text[])",
+							   call, read->doubt->name);
 
-	read->request = tk_text_at(tk_source_query(read->source, sql, TK_ARGS(read->request)), 0, 0);
+	read->request = tk_text_at(tk_source_query(read->source, sql, TK_ARGS(read->request, read->asked)), 0, 0);
 }
 
 /* A meeting's snapshot is older than the read's lock, and a query goes by the table's present columns and file. */
@@ -88,7 +102,8 @@ begin_read(TkRead *read, int applied)
 	const char *request = read->asked == NULL ? read->request : psprintf("{\"keys\": \"\", %s", read->request + 1);
 	const char *import = read->meeting == NULL ? "" :
 	psprintf("SET TRANSACTION SNAPSHOT %s;", quote_literal_cstr(read->meeting));
-	const char *sql = psprintf(BEGIN_READ, import, read->doubt->name, quote_literal_cstr(request),
+	const char *sql = psprintf(BEGIN_READ, import, read->doubt->name,
+							   read->asked != NULL ? quote_literal_cstr(read->asked) : "NULL", quote_literal_cstr(request),
 							   read->doubt->relay->prefix, read->doubt->source_oid, quote_literal_cstr(read->plan));
 
 	for (;;)
@@ -119,11 +134,10 @@ begin_read(TkRead *read, int applied)
 }
 
 static char *
-make_query(const TkRead *read, TkTextRows begun)
+make_query(TkTextRows begun)
 {
-	return psprintf("SELECT r.* FROM %s%s::jsonb || jsonb_strip_nulls(jsonb_build_object('keys', %s))%s",
-					tk_text_at(begun, 0, CALL), quote_literal_cstr(read->request),
-					read->asked != NULL ? quote_literal_cstr(read->asked) : "NULL", tk_text_at(begun, 0, REST_OF_CALL));
+	return psprintf("SELECT r.* FROM %scurrent_setting(" REQUEST ")::jsonb%s", tk_text_at(begun, 0, CALL),
+					tk_text_at(begun, 0, REST_OF_CALL));
 }
 
 List *
@@ -167,7 +181,7 @@ tk_fetch_rows(TkRead *read)
 	columns = tk_list_fitting_columns(read);
 	begun_us = tk_now_us();
 	fetching = read;
-	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(read, begun)));
+	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(begun)));
 	PushActiveSnapshot(GetTransactionSnapshot());
 	fetched = tk_store_fetched_rows(copy, columns, read->asked != NULL, may_skip, read_text);
 	PopActiveSnapshot();
@@ -195,7 +209,7 @@ tk_read_rows(TkRead *read, Relation copy, int applied, TkTakeRow take, void *arg
 	int64		begun_us = tk_now_us();
 
 	fetching = read;
-	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(read, begun)));
+	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(begun)));
 	PushActiveSnapshot(GetTransactionSnapshot());
 	tk_parse_fetched_rows(copy, columns, read_text, take, arg);
 	PopActiveSnapshot();
@@ -213,7 +227,7 @@ tk_receive_rows(TkRead *read)
 	int			len;
 
 	tk_forget_applied(read->seen);
-	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(read, begun)));
+	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(begun)));
 	while ((len = tk_read_source_copy(read->source, buffer, sizeof(buffer))) > 0)
 		appendBinaryStringInfo(text, buffer, len);
 	read->bytes = text->len;
@@ -249,7 +263,7 @@ tk_list_hashes(TkRead *read, int applied)
 	read->file = tk_file_of_table(read->doubt->table.copy);
 	begun = begin_read(read, applied);
 	begun_us = tk_now_us();
-	listed = tk_source_query(read->source, make_query(read, begun), TK_NO_ARGS);
+	listed = tk_source_query(read->source, make_query(begun), TK_NO_ARGS);
 	read->took_ms += (tk_now_us() - begun_us) / 1000;
 	(void) tk_source_query(read->source, "ROLLBACK", TK_NO_ARGS);
 	read->bytes = tk_int_at(listed, 0, 1);
