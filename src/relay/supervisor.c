@@ -156,7 +156,7 @@ try_update(void)
 
 /* Copies and pipelines share max_read_rate, so whoever has had to wait comes first.  The result is as for either. */
 static long
-read_ranges(void)
+read_ranges(bool keeps_reader)
 {
 	static bool supplies_first = false;
 	bool		may_read = tk_await_read_rate() == 0;
@@ -164,7 +164,7 @@ read_ranges(void)
 	long		second_ms = supplies_first ? tk_take_turn(relay) : tk_supply_rows(relay);
 
 	supplies_first ^= may_read;
-	if (first_ms < 0 && second_ms < 0)
+	if (first_ms < 0 && second_ms < 0 && !keeps_reader)
 		tk_close_reader();
 	return first_ms < 0 || second_ms < 0 ? Max(first_ms, second_ms) : Min(first_ms, second_ms);
 }
@@ -183,7 +183,7 @@ mend_copies(void)
 		is_busy |= tk_settle_unstored_doubts(relay);
 	}
 	tk_start_silent_comparisons();
-	pause_ms = has_ranges ? read_ranges() : -1;
+	pause_ms = has_ranges ? read_ranges(is_busy) : -1;
 	if ((pause_ms != 0 || tk_is_source_calm()) && tk_mend_whole_tables(relay, has_ranges))
 		return pause_ms == 0 ? 0 : TK_TICK_MS;
 	return is_busy ? 0 : pause_ms >= 0 ? pause_ms : TK_HEARTBEAT_MS;

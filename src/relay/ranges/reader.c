@@ -27,6 +27,17 @@
 	"coalesce($2::jsonb -> 'index_files', source_key #> '{0, unsound}', 'true')) " \
 	"WHERE \"table\" = $1::oid AND coalesce($2::jsonb ? 'index_files', true)"
 
+#define ASK_FOR_PLANS(more) \
+	"SELECT p, p ->> 'horizon', p ->> 'writer', p ->> 'server', p ->> 'unsound', p ->> 'hint'" more " " \
+	"FROM unnest($1::oid[], $3::xid8[]) WITH ORDINALITY r (id, published, place), " \
+	"kafka_relay_NAME.plan_read(id, $2, published, coalesce($4, pg_current_xact_id())) p ORDER BY place"
+
+/* The columns of ASK_FOR_PLANS */
+enum
+{
+	PLAN, HORIZON, WRITER, SERVER, UNSOUND, REMEDY, IS_EMPTY
+};
+
 static MemoryContext round_context;
 static MemoryContext reader_context;
 static TkSource *reader;		/* NULL: none */
@@ -127,28 +138,58 @@ tk_prove_server(TkSource *source, const TkRelay *relay)
 	require_server(relay, tk_text_at(named, 0, 0));
 }
 
+static TkTextRows
+ask_for_plans(TkRead *reads, int n, const char *preferred, const char *const *published, bool asks_if_empty)
+{
+	StringInfo	tables = makeStringInfo();
+	StringInfo	horizons = makeStringInfo();
+
+	(void) tk_collect_applied();
+	for (int i = 0; i < n; i++)
+	{
+		reads[i].gaps = tk_count_applied_gaps();
+		appendStringInfo(tables, "%c%s", i == 0 ? '{' : ',', reads[i].doubt->source_oid);
+		appendStringInfo(horizons, "%c%s", i == 0 ? '{' : ',', published[i] != NULL ? published[i] : "NULL");
+	}
+	appendStringInfoChar(tables, '}');
+	appendStringInfoChar(horizons, '}');
+	return tk_ask_source(reads->source, reads->doubt->relay,
+						 asks_if_empty ? ASK_FOR_PLANS(", kafka_relay_NAME.is_empty(id)") : ASK_FOR_PLANS(""),
+						 TK_ARGS(tables->data, preferred, horizons->data,
+								 reads->gaps == known_gaps ? forgotten : NULL));
+}
+
+TkTextRows
+tk_ask_for_plans(TkRead *reads, int n, const char *const *published)
+{
+	return ask_for_plans(reads, n, NULL, published, true);
+}
+
+const char *
+tk_take_plan(TkRead *read, TkTextRows plans, int row)
+{
+	require_server(read->doubt->relay, tk_text_at(plans, row, SERVER));
+	if (tk_text_at(plans, row, UNSOUND) != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INDEX_CORRUPTED),
+				 errmsg_internal("%s", tk_text_at(plans, row, UNSOUND)), errhint("%s", tk_text_at(plans, row, REMEDY))));
+	if (read->gaps != known_gaps)
+		strlcpy(forgotten, tk_text_at(plans, row, HORIZON), sizeof(forgotten));
+	known_gaps = read->gaps;
+	read->plan = tk_text_at(plans, row, PLAN);
+	return tk_text_at(plans, row, WRITER);
+}
+
+bool
+tk_is_planned_as_empty(TkTextRows plans, int row)
+{
+	return tk_bool_at(plans, row, IS_EMPTY);
+}
+
 const char *
 tk_plan_read(TkRead *read, const char *preferred, const char *published)
 {
-	TkTextRows	plan;
-
-	(void) tk_collect_applied();
-	read->gaps = tk_count_applied_gaps();
-	plan = tk_ask_source(read->source, read->doubt->relay, "SELECT p, p ->> 'horizon', p ->> 'writer', "
-						 "p ->> 'server', p ->> 'unsound', p ->> 'hint' FROM "
-						 "kafka_relay_NAME.plan_read($1, $2, $3, coalesce($4, pg_current_xact_id())) p",
-						 TK_ARGS(read->doubt->source_oid, preferred, published,
-								 read->gaps == known_gaps ? forgotten : NULL));
-	require_server(read->doubt->relay, tk_text_at(plan, 0, 3));
-	if (tk_text_at(plan, 0, 4) != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_INDEX_CORRUPTED),
-				 errmsg_internal("%s", tk_text_at(plan, 0, 4)), errhint("%s", tk_text_at(plan, 0, 5))));
-	if (read->gaps != known_gaps)
-		strlcpy(forgotten, tk_text_at(plan, 0, 1), sizeof(forgotten));
-	known_gaps = read->gaps;
-	read->plan = tk_text_at(plan, 0, 0);
-	return tk_text_at(plan, 0, 2);
+	return tk_take_plan(read, ask_for_plans(read, 1, preferred, &published, false), 0);
 }
 
 /* The table's owner may have altered the session's function, and a new connection may reach the right server. */

@@ -4,29 +4,46 @@
  *
  * No row is read.  The source only tells whether the table has blocks and ranges, and whether a transaction is still
  * open that has written to it before it was published.  A snapshot or a repair would miss that transaction.
+ * A new relay has a doubt for each table, so a group of tables shares each question.
  */
 #include "postgres.h"
 
 #include "relay/ranges/reader.h"
 #include "relay/ranges/turn.h"
-#include "relay/source.h"
 #include "relay/supply/unstored_doubts.h"
 #include "relay/watch.h"
 #include "server/catalog/supplied.h"
-#include "server/runtime/clock.h"
 #include "server/subtransaction.h"
 #include "server/table/relatives.h"
 #include "sql/tables/sent.h"
 #include "verify/silent.h"
+
+#define GROUP_MAX 32
 
 /* The tap withholds the values of an uncertain column only while its table is in doubt. */
 #define IS_DUE \
 	"doubt IS NOT NULL AND is_supplied AND (doubt_kind > 'refill' OR NOT keeps_rows) AND NOT EXISTS (" \
 	"WITH RECURSIVE line (id) AS (SELECT t.\"table\"::oid UNION SELECT inhparent FROM line JOIN pg_inherits " \
 	"ON inhrelid = id) SELECT FROM line WHERE (SELECT description @? '$.columns.uncertain' FROM kafka.relay_table " \
-	"WHERE \"table\" = id)) LIMIT 100"
+	"WHERE \"table\" = id)) LIMIT " CppAsString2(GROUP_MAX)
 
 #define OF_DOUBT " WHERE \"table\" = $1::oid AND doubts = $2::bigint "
+
+/* The tables that are being settled, and the source's latest answer about them */
+static struct
+{
+	TkRead	   *reads;
+	int			n;
+	const char *horizons[GROUP_MAX];	/* from when each table was published; NULL: no writer matters */
+	TkTextRows	plans;			/* without rows while the source has the objects of version 1.4 */
+}			group;
+
+static bool
+ask_source(void *arg)
+{
+	group.plans = tk_ask_for_plans(group.reads, group.n, group.horizons);
+	return true;
+}
 
 /*
  * The horizon is stored, because a busy table always has a writer that is older than the present.  A lack of ranges is
@@ -37,31 +54,31 @@ note_horizon(void *arg)
 {
 	TkRead	   *read = (TkRead *) arg;
 	const TkDoubt *doubt = read->doubt;
+	TkTextRows	noted;
 
-	(void) tk_plan_read(read, NULL, NULL);
-	read->notes = tk_text_at(tk_relay_query("UPDATE kafka.relay_table SET has_ranges = "
-											"CASE WHEN NOT $3::jsonb ? 'grant' THEN $3::jsonb ? 'key' END, published = "
-											"CASE WHEN trusted_membership IS DISTINCT FROM (description ->> "
-											"'membership')::oid THEN coalesce(published, ($3::jsonb ->> "
-											"'horizon')::xid8) END" OF_DOUBT "RETURNING published",
-											TK_ARGS(doubt->copy_oid, doubt->count, read->plan)), 0, 0);
+	(void) tk_take_plan(read, group.plans, (int) (read - group.reads));
+	noted = tk_relay_query("UPDATE kafka.relay_table "
+						   "SET has_ranges = CASE WHEN NOT $3::jsonb ? 'grant' THEN $3::jsonb ? 'key' END, "
+						   "published = CASE WHEN trusted_membership IS DISTINCT FROM (description ->> 'membership')::oid "
+						   "THEN coalesce(published, ($3::jsonb ->> 'horizon')::xid8) END" OF_DOUBT "RETURNING published",
+						   TK_ARGS(doubt->copy_oid, doubt->count, read->plan));
+	group.horizons[read - group.reads] = tk_text_at(noted, 0, 0);
 	return true;
 }
 
-/* Returns whether the table has no blocks.  While the source has the objects of version 1.4, nothing is asked. */
+/* Returns whether the table has no blocks. */
 static bool
 probe_source(TkRead *read)
 {
-	const char *writer = read->notes != NULL ? tk_plan_read(read, NULL, read->notes) : NULL;
+	int			row = (int) (read - group.reads);
+	const char *writer = group.horizons[row] != NULL ? tk_take_plan(read, group.plans, row) : NULL;
 
 	if (writer != NULL)
 	{
 		tk_show_relay_wait(writer);
 		tk_raise_changed();
 	}
-	return read->plan != NULL &&
-		tk_bool_at(tk_ask_source(read->source, read->doubt->relay, "SELECT kafka_relay_NAME.is_empty($1)",
-								 TK_ARGS(read->doubt->source_oid)), 0, 0);
+	return group.plans.nrows > 0 && tk_is_planned_as_empty(group.plans, row);
 }
 
 /*
@@ -133,21 +150,69 @@ postpone_doubt(void *arg)
 	return true;
 }
 
+/* Returns false if the source has refused a question.  The first read has the error then. */
+static bool
+plan_group(const TkRelay *relay)
+{
+	bool		has_horizon = false;
+
+	for (int i = 0; i < group.n; i++)
+		group.reads[i].source = tk_open_reader(relay);
+	if (!tk_attempt_read(ask_source, group.reads))
+		return false;
+	for (int i = 0; i < group.n; i++)
+	{
+		group.reads[i].doubt->error = tk_try_subtransaction(note_horizon, &group.reads[i]);
+		has_horizon |= group.horizons[i] != NULL;
+	}
+	tk_commit_step();
+	if (has_horizon)
+	{
+		const ErrorData *error = group.reads->doubt->error;
+
+		if (!tk_attempt_read(ask_source, group.reads))
+			return false;
+		group.reads->doubt->error = error;
+	}
+	return true;
+}
+
+/* An error of one table must not hold up the others, so after a refusal each table is asked for alone. */
+static void
+settle_group(const TkRelay *relay, const List *doubts)
+{
+	memset(&group, 0, sizeof(group));
+	group.n = list_length(doubts);
+	group.reads = palloc0(group.n * sizeof(TkRead));
+	for (int i = 0; i < group.n; i++)
+		group.reads[i].doubt = list_nth(doubts, i);
+	if (tk_has_ranges(relay) && !plan_group(relay) && group.n > 1)
+	{
+		for (int i = 0; i < list_length(doubts); i++)
+		{
+			settle_group(relay, list_make1(list_nth(doubts, i)));
+			tk_watch_reads();
+		}
+		return;
+	}
+	for (TkRead *read = group.reads; read < group.reads + group.n; read++)
+	{
+		if (read->doubt->error == NULL)
+			read->doubt->error = tk_try_subtransaction(settle_doubt, read);
+		if (read->doubt->error != NULL)
+			(void) tk_try_subtransaction(postpone_doubt, read);
+		if (read->doubt->error != NULL && read->doubt->error->sqlerrcode == TK_OTHER_SERVER)
+			tk_close_reader();
+		tk_relay_commit();
+	}
+}
+
 bool
 tk_settle_unstored_doubts(const TkRelay *relay)
 {
 	List	   *doubts = tk_list_readable(relay, IS_DUE);
-	int64		deadline = tk_deadline_in(TK_STEP_MS);
 
-	for (int i = 0; i < list_length(doubts) && tk_ms_until(deadline) > 0; i++)
-	{
-		TkRead		read = {.doubt = list_nth(doubts, i),.source = tk_open_reader(relay)};
-		bool		is_planned = !tk_has_ranges(relay) || tk_attempt_read(note_horizon, &read);
-
-		tk_commit_step();
-		if (!is_planned || !tk_attempt_read(settle_doubt, &read))
-			(void) tk_try_subtransaction(postpone_doubt, &read);
-		tk_relay_commit();
-	}
+	if (doubts != NIL)
+		settle_group(relay, doubts);
 	return doubts != NIL;
 }
