@@ -30,6 +30,34 @@ COMMENT ON PROCEDURE kafka.resync_relay(name, boolean) IS
 -- What is known of a table that is to be compared: a TkTrust of src/verify/silent.h
 ALTER TABLE kafka.relay_comparison ADD trust integer;
 
+-- A backlog of wanted rows shows too.  A few rows are always on their way, and don't count.
+CREATE OR REPLACE VIEW kafka.relay_progress WITH (security_barrier) AS
+SELECT l.name AS relay, t."table",
+	CASE WHEN w.keys IS NOT NULL THEN 'copying' WHEN t.doubt IS NULL THEN 'done'
+		WHEN c.pid IS NULL AND r.is_fill IS NULL THEN 'waiting'
+		WHEN t.difference = 0 THEN 'comparing' ELSE 'copying' END AS phase,
+	n.done AS rows_done, n.total AS rows_total, n.rate AS rows_per_second,
+	(n.total - n.done) / NULLIF(n.rate, 0) AS remaining_seconds
+FROM kafka.relay l
+	CROSS JOIN kafka.relay_table t
+	LEFT JOIN kafka.relay_range r ON r."table" = t."table" AND r.doubts = t.doubts
+	LEFT JOIN (
+		SELECT p.pid, p.tuples_processed, a.xact_start, k.relation
+		FROM pg_catalog.pg_stat_progress_copy p JOIN pg_catalog.pg_stat_activity a ON a.pid = p.pid
+			JOIN pg_catalog.pg_locks k ON k.pid = p.pid AND k.mode = 'AccessExclusiveLock'
+		WHERE a.backend_type = 'transactional_kafka relay' AND a.datname = pg_catalog.current_database()) c
+		ON c.relation = t."table"
+	LEFT JOIN (
+		SELECT "table", pg_catalog.sum(pg_catalog.cardinality(keys)) AS keys FROM kafka.relay_wanted GROUP BY 1) w
+		ON w."table" = t."table" AND t.doubt IS NULL AND w.keys >= 1000
+	CROSS JOIN LATERAL (
+		SELECT CASE WHEN w.keys IS NOT NULL THEN 0 ELSE coalesce(c.tuples_processed, r.rows_done) END AS done,
+			CASE WHEN w.keys IS NOT NULL THEN w.keys WHEN r.is_read THEN r.rows_done
+				ELSE greatest(r.rows_total, r.rows_done, c.tuples_processed) END AS total,
+			coalesce(c.tuples_processed, r.recent_rows) / NULLIF(r.recent_seconds + pg_catalog.date_part('epoch',
+				pg_catalog.clock_timestamp() - coalesce(c.xact_start, r.stepped_at)), 0) AS rate) n
+WHERE pg_catalog.pg_has_role('pg_monitor', 'USAGE');
+
 -- The image asks this before it creates a relay, because an adoption brings the lost pipeline's names in Kafka.
 CREATE FUNCTION kafka.relay_finds_lost(relay name, source text) RETURNS boolean
 AS 'MODULE_PATHNAME', 'tk_relay_finds_lost' LANGUAGE C STRICT SET search_path = pg_catalog, pg_temp;
@@ -435,7 +463,7 @@ BEGIN
 		refusal := 'the key of the table has changed before the relay could read their rows';
 	ELSIF FOUND AND NOT plan ? 'is_empty' THEN
 		refusal := format('the relay does not store %s, and cannot read it by ranges of a unique index', c."table")
-			|| coalesce(' without ' || (plan ->> 'grant') || ' at the source', '');
+			|| coalesce(' without ' || (plan ->> 'grant') || ' at the source', ': ' || (plan ->> 'obstacle'), '');
 		hint := kafka.relay_propose_storing(c."table");
 	END IF;
 
@@ -855,6 +883,31 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 	WHERE root IS NOT NULL
 $$;
 COMMENT ON FUNCTION kafka.relay_list_debts(kafka.pipeline) IS 'internal: the work that a lost pipeline has left';
+
+CREATE OR REPLACE FUNCTION kafka.relay_list_demands(pipeline integer, of_keys boolean, OUT copy oid, OUT snapshot bigint,
+	OUT demand jsonb, OUT source_key jsonb, OUT is_due boolean)
+RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+BEGIN
+	RETURN QUERY
+	SELECT d.relid, d.number, jsonb_build_object('pipeline', pipeline, 'copy', d.relid, 'by_keys', of_keys),
+		c.source_key,
+		(t.doubt IS NULL OR t.keeps_rows) AND coalesce(t.retry_at <= clock_timestamp(), true)
+	FROM (
+		SELECT w."table"::oid, 0, min(w.noted_at) FROM kafka.relay_wanted w WHERE of_keys AND w.pipeline_id = pipeline
+		GROUP BY 1
+		UNION ALL
+		SELECT s."table", s.number, NULL FROM kafka.snapshot s
+		WHERE NOT of_keys AND s.pipeline_id = pipeline AND s.number IS NOT NULL AND s.finished_at IS NULL
+			AND s.last_row IS DISTINCT FROM 0 AND s.filenode = pg_relation_filenode(s."table")
+			AND s."table" NOT IN (SELECT r."table" FROM kafka.copy_request r WHERE r.pipeline_id = pipeline)
+	) d (relid, number, noted_at)
+		JOIN kafka.relay_table t ON t."table" = d.relid
+		LEFT JOIN kafka.relay_supply c ON (c.pipeline_id, c."table", c.by_keys) = (pipeline, d.relid, of_keys)
+	WHERE t.is_supplied AND t.obstacle IS NULL AND (c.is_read OR c.is_refused) IS NOT TRUE
+	ORDER BY 5 DESC, d.number, age(c.xmin) DESC NULLS FIRST, d.noted_at
+	LIMIT 100;
+END $$;
+COMMENT ON FUNCTION kafka.relay_list_demands(integer, boolean) IS 'internal: the rows that a pipeline waits for';
 
 CREATE OR REPLACE FUNCTION kafka.relay_list_differences(p kafka.pipeline) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$

@@ -198,7 +198,8 @@ BEGIN
 		RAISE 'the table has changed its key or its owner' USING ERRCODE = 'serialization_failure';
 	ELSIF NOT EXISTS (SELECT FROM pg_class c, pg_roles r WHERE c.oid = relid AND r.rolname = caller
 		AND has_table_privilege(caller, relid, 'SELECT')
-		AND (NOT c.relrowsecurity OR r.rolbypassrls OR pg_has_role(caller, c.relowner, 'USAGE')))
+		AND (NOT c.relrowsecurity OR r.rolbypassrls OR r.rolsuper
+			OR (pg_has_role(caller, c.relowner, 'USAGE') AND NOT c.relforcerowsecurity)))
 	THEN
 		RAISE 'role % may not read all rows of table %', caller, relid::regclass
 			USING ERRCODE = 'insufficient_privilege';
@@ -346,25 +347,42 @@ BEGIN
 			'list_key_columns', 'list_read_columns', 'refuse_index');
 END $$;
 
--- May the table's owner use all that a read by this key names?  Otherwise the table is read in one piece.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.may_owner_read(relid oid, key jsonb) RETURNS boolean
-LANGUAGE plpgsql STABLE STRICT AS $$
+-- Version 1.6 had this in place of the next function.
+DROP FUNCTION IF EXISTS kafka_relay_NAME.may_owner_read(oid, jsonb);
+
+-- Says why the table's owner can't read all rows by this key, or returns NULL.  Forced policies apply to the owner too.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_read_obstacle(relid oid, key jsonb) RETURNS text
+LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
 BEGIN
-	RETURN (SELECT bool_and(term IS NOT NULL) FROM kafka_relay_NAME.list_key_columns(relid, key))
-		AND (SELECT bool_and(has_function_privilege(relowner, f, 'EXECUTE')
-				AND has_schema_privilege(relowner, 'kafka_relay_NAME', 'USAGE'))
-			FROM pg_class, kafka_relay_NAME.list_owners_functions() f WHERE oid = relid);
+	RETURN (
+		SELECT CASE
+			WHEN key IS NULL THEN 'the table has no such index on NOT NULL columns'
+			WHEN NOT (has_table_privilege(relowner, relid, 'SELECT')
+					AND has_schema_privilege(relowner, relnamespace, 'USAGE'))
+				THEN format('its owner %s may not read it', relowner::regrole)
+			WHEN relrowsecurity AND relforcerowsecurity AND bound IS NOT NULL
+				THEN format('the table has FORCE ROW LEVEL SECURITY, and role %s lacks BYPASSRLS', bound)
+			WHEN (SELECT bool_or(term IS NULL) FROM kafka_relay_NAME.list_key_columns(relid, key))
+				THEN format('its owner %s may not use the type, collation or operators of its key', relowner::regrole)
+			WHEN NOT (SELECT bool_and(has_function_privilege(relowner, f, 'EXECUTE')
+					AND has_schema_privilege(relowner, 'kafka_relay_NAME', 'USAGE'))
+				FROM kafka_relay_NAME.list_owners_functions() f)
+				THEN format('its owner %s may not call the functions of schema kafka_relay_NAME', relowner::regrole) END
+		FROM pg_class c, LATERAL (
+			SELECT string_agg(quote_ident(rolname), ' and role ' ORDER BY rolname) FROM pg_roles r
+			WHERE (r.oid = relowner OR rolname = caller) AND NOT (rolbypassrls OR rolsuper)) r (bound)
+		WHERE c.oid = relid);
 END $$;
 
--- Returns the name of this session's function that reads the table as its owner.  NULL: the owner can't read all rows,
--- or may not have temporary objects.  The owner could give the function another search_path, so its body qualifies all
--- names.  ALTER DEFAULT PRIVILEGES may have granted the function.
+-- Returns the name of this session's function that reads the table as its owner.  NULL: the table isn't published, or
+-- its owner may not have temporary objects.  The owner could give the function another search_path, so its body
+-- qualifies all names.  ALTER DEFAULT PRIVILEGES may have granted the function.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.lend_reader(relid oid) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
 	owner oid := (SELECT relowner FROM pg_class
-		WHERE oid = relid AND has_table_privilege(relowner, relid, 'SELECT')
-			AND (kafka_relay_NAME.find_membership(relid)).id IS NOT NULL
-			AND has_schema_privilege(relowner, relnamespace, 'USAGE') AND NOT (relrowsecurity AND relforcerowsecurity));
+		WHERE oid = relid AND (kafka_relay_NAME.find_membership(relid)).id IS NOT NULL);
 	name text := 'pg_temp.read_as_' || owner;
 	signature text := name || '(oid, jsonb, anyarray)';
 BEGIN
@@ -434,7 +452,8 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.plan_read(relid oid, preferred jsonb
 RETURNS jsonb LANGUAGE plpgsql AS $$
 DECLARE
 	key jsonb := kafka_relay_NAME.find_range_key(relid, preferred);
-	reader text := CASE WHEN kafka_relay_NAME.may_owner_read(relid, key) THEN kafka_relay_NAME.lend_reader(relid) END;
+	obstacle text := kafka_relay_NAME.find_read_obstacle(relid, key);
+	reader text := CASE WHEN obstacle IS NULL THEN kafka_relay_NAME.lend_reader(relid) END;
 	files text;
 	reason text;
 	hint text;
@@ -455,7 +474,8 @@ BEGIN
 	RETURN jsonb_strip_nulls(jsonb_build_object('key', CASE WHEN reader IS NOT NULL THEN key END, 'reader', reader,
 		'server', kafka_relay_NAME.name_server(), 'index_files', files, 'unsound', reason, 'hint', hint,
 		'horizon', pg_current_xact_id(), 'encoding', getdatabaseencoding(), 'has_bounds', true,
-		'grant', CASE WHEN reader IS NULL AND key IS NOT NULL THEN kafka_relay_NAME.propose_temporary(ARRAY[relid]) END,
+		'obstacle', obstacle,
+		'grant', CASE WHEN reader IS NULL AND obstacle IS NULL THEN kafka_relay_NAME.propose_temporary(ARRAY[relid]) END,
 		'is_empty', CASE WHEN reader IS NULL THEN nullif(coalesce(pg_relation_size(relid), 0) = 0, false) END,
 		'bytes', (SELECT relpages FROM pg_class WHERE oid = relid) * current_setting('block_size')::bigint,
 		'rows', (SELECT CASE WHEN reltuples > 0 THEN reltuples::bigint ELSE pg_stat_get_live_tuples(relid) END
@@ -465,7 +485,7 @@ BEGIN
 END $$;
 
 -- For a transaction that has locked the table.  "digests" are those of the table and of its types.  "call" is a FROM
--- clause, to be completed by the request's literal between its two parts.  Nothing reads "position", but a function
+-- clause, to be completed by the request between its two parts.  Nothing reads "position", but a function
 -- that is replaced must keep its columns.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.begin_read(relid oid, reader text, request jsonb, OUT snapshot pg_snapshot,
 	OUT "position" pg_lsn, OUT digests jsonb, OUT call text, OUT rest text)

@@ -4,7 +4,7 @@
 -- A demand has "pipeline", "copy" and "by_keys", which name a row of kafka.relay_supply.
 
 -- Lists what a pipeline waits for, and first what can be read now.  A snapshot whose copy has a new file begins again,
--- and one with a request may.
+-- and one with a request may.  Tables take turns with their wanted keys, so that a backfill delays no other table.
 CREATE FUNCTION kafka.relay_list_demands(pipeline integer, of_keys boolean, OUT copy oid, OUT snapshot bigint,
 	OUT demand jsonb, OUT source_key jsonb, OUT is_due boolean)
 RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
@@ -25,7 +25,7 @@ BEGIN
 		JOIN kafka.relay_table t ON t."table" = d.relid
 		LEFT JOIN kafka.relay_supply c ON (c.pipeline_id, c."table", c.by_keys) = (pipeline, d.relid, of_keys)
 	WHERE t.is_supplied AND t.obstacle IS NULL AND (c.is_read OR c.is_refused) IS NOT TRUE
-	ORDER BY 5 DESC, d.number, d.noted_at
+	ORDER BY 5 DESC, d.number, age(c.xmin) DESC NULLS FIRST, d.noted_at
 	LIMIT 100;
 END $$;
 COMMENT ON FUNCTION kafka.relay_list_demands(integer, boolean) IS 'internal: the rows that a pipeline waits for';
@@ -106,7 +106,7 @@ BEGIN
 		refusal := 'the key of the table has changed before the relay could read their rows';
 	ELSIF FOUND AND NOT plan ? 'is_empty' THEN
 		refusal := format('the relay does not store %s, and cannot read it by ranges of a unique index', c."table")
-			|| coalesce(' without ' || (plan ->> 'grant') || ' at the source', '');
+			|| coalesce(' without ' || (plan ->> 'grant') || ' at the source', ': ' || (plan ->> 'obstacle'), '');
 		hint := kafka.relay_propose_storing(c."table");
 	END IF;
 

@@ -36,7 +36,8 @@ static const struct
 	{"relay", "pipeline_state, masked_topic, kept_keys"},
 	{"relay_range", "pipeline_table, relay, relay_table, takeover, unrestored, vacated_name"},
 	{"relay_supply", "relay_tables, relay, relay_range, relay_table"},
-	{"", "relay, relay_comparison, relay_wanted"},	/* no table shows it, but each update ends with the newest script */
+	/* No table shows this script, but each update ends with it. */
+	{"", "relay_progress, relay, relay_comparison, relay_wanted"},
 };
 
 static List *
