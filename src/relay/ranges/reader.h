@@ -41,8 +41,8 @@ extern TkSupplyKey tk_map_planned_key(const TkRead *read);
 extern const char *tk_plan_read(TkRead *read, const char *preferred, const char *published);
 
 /*
- * The same in two halves, so that n reads on one connection share a round trip.  The answer has a row for each read, and
- * also tells whether its table had no blocks after the plan was made.
+ * The same in two halves, so that n reads on one connection share a round trip.  The answer has a row for each read,
+ * and also tells whether its table had no blocks after the plan was made.
  */
 extern TkTextRows tk_ask_for_plans(TkRead *reads, int n, const char *const *published);
 extern const char *tk_take_plan(TkRead *read, TkTextRows plans, int row);

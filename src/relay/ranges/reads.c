@@ -103,8 +103,9 @@ begin_read(TkRead *read, int applied)
 	const char *import = read->meeting == NULL ? "" :
 	psprintf("SET TRANSACTION SNAPSHOT %s;", quote_literal_cstr(read->meeting));
 	const char *sql = psprintf(BEGIN_READ, import, read->doubt->name,
-							   read->asked != NULL ? quote_literal_cstr(read->asked) : "NULL", quote_literal_cstr(request),
-							   read->doubt->relay->prefix, read->doubt->source_oid, quote_literal_cstr(read->plan));
+							   read->asked != NULL ? quote_literal_cstr(read->asked) : "NULL",
+							   quote_literal_cstr(request), read->doubt->relay->prefix, read->doubt->source_oid,
+							   quote_literal_cstr(read->plan));
 
 	for (;;)
 	{

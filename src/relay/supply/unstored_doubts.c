@@ -59,8 +59,10 @@ note_horizon(void *arg)
 	(void) tk_take_plan(read, group.plans, (int) (read - group.reads));
 	noted = tk_relay_query("UPDATE kafka.relay_table "
 						   "SET has_ranges = CASE WHEN NOT $3::jsonb ? 'grant' THEN $3::jsonb ? 'key' END, "
-						   "published = CASE WHEN trusted_membership IS DISTINCT FROM (description ->> 'membership')::oid "
-						   "THEN coalesce(published, ($3::jsonb ->> 'horizon')::xid8) END" OF_DOUBT "RETURNING published",
+						   "published = CASE WHEN trusted_membership IS DISTINCT FROM "
+						   "(description ->> 'membership')::oid "
+						   "THEN coalesce(published, ($3::jsonb ->> 'horizon')::xid8) END"
+						   OF_DOUBT "RETURNING published",
 						   TK_ARGS(doubt->copy_oid, doubt->count, read->plan));
 	group.horizons[read - group.reads] = tk_text_at(noted, 0, 0);
 	return true;
