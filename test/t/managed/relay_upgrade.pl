@@ -59,7 +59,8 @@ sub sends_only_new_changes
 	write_all();
 	catch_up($relay);
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	is_deeply(count_records(), { map { $_ => $counts->{$_} + 1 } @topics }, "$event: each topic gets only the new change");
+	is_deeply(count_records(), { map { $_ => $counts->{$_} + 1 } @topics },
+		"$event: each topic gets only the new change");
 	is(list_warnings(), '', "$event: there is no warning");
 	return;
 }
