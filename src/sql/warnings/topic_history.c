@@ -376,12 +376,17 @@ tk_warn_of_repeated_events(const TkDefinition *d, Oid relid, bool created)
 	tk_warn(d, &warning);
 }
 
+/* With "confirm": "kafka" an heir knows the history of a lost pipeline's topic from the notes and the slot. */
 void
 tk_warn_at_first_start(const TkSentTable *table, TkTopicUse use)
 {
-	if (use == TK_TOPIC_USED)
+	const char *topic = tk_topic_of_table(table->d, table->relid, table->entry);
+	bool		knows_history = tk_is_inheriting(table->d->pipeline_id) && tk_confirms_kafka() &&
+	tk_find_written_topic(table->d, topic) != NULL;
+
+	if (use == TK_TOPIC_USED && !knows_history)
 		tk_keep_keys(table->d, table->relid, TK_LOSS_HISTORY);
-	if (is_abandoned(table->d, tk_topic_of_table(table->d, table->relid, table->entry)))
+	if (is_abandoned(table->d, topic))
 		warn_of_absence(table, TK_PRESUMED_USE);
 	else if (use == TK_TOPIC_USED)
 		warn_of_earlier_records(table, TK_PRESUMED_USE);

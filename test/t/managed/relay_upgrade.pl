@@ -241,9 +241,8 @@ is_deeply([ grep { $lsns[$_] <= $lsns[ $_ - 1 ] } 1 .. $#lsns ], [], 'source.lsn
 is(scalar(grep { exists $_->{after}{email} } @records), 0, 'the mask has held all the time');
 
 #
-# Somebody writes after all. An adoption has left it open whether topics keep stale keys, until a verification.
+# Somebody writes after all. The adoptions must not have given stale keys an excuse.
 #
-query($relay, q(CALL kafka.verify('ru', 'expired')));
 my $kept = q(SELECT count(*) FROM kafka.kept_keys WHERE topic = 'ru.public.expired');
 is(query($relay, $kept), 0, 'the topic keeps no keys');
 release_source($relay);
