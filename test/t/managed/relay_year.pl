@@ -278,9 +278,7 @@ sub upgrade_beside_writes
 		upgrade_source($shop->relay, $shop->source, 'source_' . ++$serial,
 			by => $upgrade, configuration => $ShopRelay::SOURCE_SETTINGS, administrator => 'admin');
 	});
-
-	# Only a second read tells that the keys of a detached partition are stale.
-	return (compared => [ @TABLES, keys %detached, %detached ? 'visits' : () ], resent => \@tables);
+	return (compared => [ @TABLES, keys %detached ], resent => \@tables);
 }
 
 sub upgrade       { return upgrade_beside_writes(qw(refunds returns)); }
@@ -356,7 +354,10 @@ sub limit_reads
 	my %limits = %{ $counts->{fetches} };
 
 	$limits{$_} += $counts->{fetches}{$_} // 0 foreach uniq @{ $allowed->{interrupted} };
-	$limits{$_} += int(1.1 * count_rows($_)) + 10 foreach @{ $allowed->{compared} };
+
+	# Only a second read tells that the keys of a detached partition are stale.
+	$limits{$_} += int(1.1 * count_rows($_)) + 10
+	  foreach map { $_ eq 'visits' && %detached ? ($_, $_) : $_ } @{ $allowed->{compared} };
 	foreach my $table (uniq map { @{ $allowed->{$_} } } qw(repaired mended))
 	{
 		my $sent = ($counts->{further}{$table} // 0) + ($counts->{fetches}{$table} // 0);
