@@ -241,7 +241,8 @@ BEGIN
 	END IF;
 	SELECT 'sends nothing yet, because ' || string_agg(cause, ', and ' ORDER BY rank),
 		format('If the source is a clone, CALL kafka.drop_pipeline(%1$L); SELECT kafka.forget_lost_pipeline(%1$L); '
-			'and create the pipeline with topics of its own. If the source is the original, ', p.name)
+			'and create the pipeline with its own topic_prefix, and its own topics for outboxes. '
+			'If the source is the original, ', p.name)
 		|| (array_agg(remedy ORDER BY rank))[1] || format(' SELECT kafka.forget_lost_pipeline(%L).', p.name)
 	INTO reason, hint
 	FROM (

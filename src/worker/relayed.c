@@ -16,6 +16,7 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/handover.h"
 #include "server/catalog/rows.h"
+#include "server/runtime/state_hints.h"
 #include "worker/relayed.h"
 #include "worker/trouble.h"
 
@@ -74,8 +75,7 @@ tk_await_notes(void)
 		   (relayed->inherits || ((relayed->confirms || state == TK_NOTES_UNKNOWN) && tk_ms_until(give_up) > 0)))
 		tk_pause_for_relay(POLL_MS);
 	if (state == TK_NOTES_OF_SUCCESSOR)
-		tk_stop_sticky(TK_STATE_FENCED, "Shut this server down, because the other relay continues the pipeline.",
-					   "another relay has adopted the slot at the source");
+		tk_stop_sticky(TK_STATE_FENCED, TK_ADOPTION_HINT, "another relay has adopted the slot at the source");
 }
 
 /* If the relay has committed since the pipeline's position, decoding finds the source's position in that commit. */
