@@ -211,7 +211,8 @@ refuse_repair(const TkVerifyRequest *request, const char *pipeline, const char *
 	Privileged	saved;
 
 	tk_begin_privileged(&saved);
-	hint = remedy != NULL ? psprintf("%s. Then repeat the call.", remedy + 2) : propose_without_verdict(d, request->table);
+	hint = remedy != NULL ? psprintf("%s. Then repeat the call.", remedy + 2) :
+		propose_without_verdict(d, request->table);
 	tk_end_privileged(&saved);
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

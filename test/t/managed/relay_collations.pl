@@ -96,7 +96,8 @@ create_pipeline($relay, 'co', options => { include => 'public\..*', %options });
 catch_up($relay);
 
 # A collation has another version.
-my $hint = qr/REINDEX DATABASE CONCURRENTLY shop, and then ALTER COLLATION public.os REFRESH VERSION\.( Then repeat the call\.)?$/m;
+my $steps = qr/REINDEX DATABASE CONCURRENTLY shop, and then ALTER COLLATION public.os REFRESH VERSION\./;
+my $hint  = qr/$steps( Then repeat the call\.)?$/m;
 my $find_key = q(SELECT kafka_relay_co.find_range_key('passing'::regclass, '%s'));
 my $key      = at_source(sprintf $find_key, '[]');
 my $old_key  = at_source("SELECT '$key'::jsonb #- '{0, version}'");

@@ -392,6 +392,11 @@ sub check_costs
 	  format_counts($reads);
 	delete @$_{ @{ $allowed->{resent} } } foreach @$counts{qw(further revived)}, $reads;
 	delete $reads->{customers};
+
+	# Such a repair finds the topic equal to its table, if the keys of the detached partitions have expired.
+	delete $is_true{'visits partition_removed'}
+	  if grep({ $_ eq 'visits' } @{ $allowed->{resent} })
+	  && !grep { $is_detached{$_} } keys %{ $consumer->get_rows('visits') };
 	is(list_wrong_changes($counts->{changes}, take_journal($shop->source)), '', "$name: each change comes once");
 	is(join(', ', map { list_wrong_rows($_) } @TABLES), '', "$name: each key of a topic has its table's row");
 	is(list_excess($counts->{further}, limit_records($allowed, $counts)), '', "$name: no needless record is sent");
