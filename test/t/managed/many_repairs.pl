@@ -10,6 +10,9 @@ use Tier qw(is_check_all);
 use Time::HiRes qw(time);
 use TransactionalKafka;
 
+# So many topics would slow the shared broker down.
+local $ENV{BROKER} = is_check_all() ? start_broker('many')->address : $ENV{BROKER};
+
 my $source  = new_source('source', "client_min_messages = error\n");
 my $relay   = new_relay('relay', "client_min_messages = error\nmax_worker_processes = 20\n");
 my $tenants = is_check_all() ? 1000 : 4;
@@ -20,7 +23,7 @@ sub for_tenants
 {
 	my ($node, $sql) = @_;
 
-	query($node, join ";\n", map { $sql =~ s/@/$_/gr } 1 .. $tenants);
+	$node->safe_psql('postgres', join ";\n", map { $sql =~ s/@/$_/gr } 1 .. $tenants);
 	return;
 }
 
