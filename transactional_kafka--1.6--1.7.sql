@@ -731,6 +731,8 @@ BEGIN
 	UPDATE kafka.snapshot SET cancelled = true
 	WHERE pipeline_id = id
 		AND "table" IN (SELECT copy FROM kafka.relay_list_debts(p) WHERE note ? 'cancelled' AND NOT owes_rows);
+	INSERT INTO kafka.relay_comparison (pipeline_id, "table", attempts, trust)
+	SELECT id, copy, 0, (note -> 'compared')::integer FROM kafka.relay_list_debts(p) WHERE note ? 'compared';
 	INSERT INTO kafka.snapshot_end
 	SELECT id, root FROM kafka.relay_list_debts(p) WHERE p.options @> '{"snapshot_metadata": true}'
 	GROUP BY root HAVING NOT bool_or(owes_rows);
@@ -1052,9 +1054,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 					AND (s.number IS NULL OR copy NOT IN (SELECT kafka.relay_list_supplied(p.pipeline_id))))
 				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
 		'cancelled', nullif(s.cancelled, false),
-		'doubted', nullif((t.doubt IS NOT NULL AND t.doubt_kind > 'refill'
-				AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')))
-			OR copy IN (SELECT "table" FROM kafka.relay_comparison WHERE pipeline_id = p.pipeline_id), false),
+		'doubted', nullif(t.doubt IS NOT NULL AND t.doubt_kind > 'refill'
+			AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')), false),
+		'compared', c.trust,
 		'wanted', nullif(copy IN (SELECT kafka.relay_list_passed_wanted(p.pipeline_id)), false),
 		'storage', CASE WHEN root IS NOT NULL THEN kafka.relay_note_file(t.description) END,
 		'membership', t.description -> 'membership', 'old_rows', nullif(kafka.relay_needs_old_rows(t), false),
@@ -1062,6 +1064,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table t ON t."table" = copy
 		LEFT JOIN kafka.relay_table r ON r."table" = root
 		LEFT JOIN kafka.snapshot s ON s.pipeline_id = p.pipeline_id AND s."table" = copy
+		LEFT JOIN (SELECT "table", min(coalesce(trust, 0)) AS trust FROM kafka.relay_comparison
+			WHERE pipeline_id = p.pipeline_id GROUP BY 1) c ON c."table" = copy
 		LEFT JOIN (
 			SELECT "table", jsonb_agg(kind ORDER BY kind), jsonb_object_agg(kind, repair) FILTER (WHERE repair <> '{}')
 			FROM (

@@ -42,6 +42,9 @@ PG_FUNCTION_INFO_V1(tk_live_relay);
 /* A procedure fails if the relay has retried for so long. */
 #define RETRY_PATIENCE_MS 60000
 
+/* Writes may wait for the end of an upgrade, so a paused pipeline delays that end only so long. */
+#define HANDOVER_MS 10000
+
 typedef struct Wait
 {
 	const char *name;
@@ -208,8 +211,14 @@ void
 tk_await_first_heartbeat(const char *name)
 {
 	Wait		wait = begin_procedure_wait(name);
+	XLogRecPtr	streams_at;
+	TkRelayState state;
 
 	(void) await_heartbeat(&wait, false);
+	streams_at = tk_wal_end();
+	wait.give_up = tk_deadline_in(tk_require_relay(name)->confirms_kafka ? HANDOVER_MS : 0);
+	while (tk_read_relay_state(&state) && state.in_kafka.own < streams_at && pause_wait(&wait, &state, POLL_MS))
+		continue;
 	warn_of_left_out(name);
 }
 

@@ -13,7 +13,10 @@
  */
 extern void tk_await_copies(const char *name, bool has_streamed);
 
-/* The same, but it returns as soon as the stream has brought a heartbeat. */
+/*
+ * The same, but it returns as soon as the stream has brought a heartbeat.  With "confirm": "kafka" it also waits some
+ * seconds until the notes and Kafka have that position, because a successor would otherwise find a gap.
+ */
 extern void tk_await_first_heartbeat(const char *name);
 
 /* For verify() and repair(): has the copies below a table, or with InvalidOid all, made equal to the source. */

@@ -203,6 +203,10 @@ conclude(Oid relid, TkWarningKind kind, const char *what)
 			get_rel_relkind(LEAF_OF(lfirst(lc))) != RELKIND_PARTITIONED_TABLE)
 			leaves = lappend_oid(leaves, LEAF_OF(lfirst(lc)));
 	}
+	if (what == NULL)
+		ereport(LOG, (errmsg("pipeline \"%s\" has checked table %s after %s, and has nothing to report",
+							 tk_pipeline->name, tk_qualified_name(relid),
+							 has_new_file ? "a new file at the source" : "the release of the source")));
 	if (what == NULL || (leaves = tk_make_oid_set(leaves)) == NIL)
 		return;
 

@@ -325,6 +325,8 @@ BEGIN
 	UPDATE kafka.snapshot SET cancelled = true
 	WHERE pipeline_id = id
 		AND "table" IN (SELECT copy FROM kafka.relay_list_debts(p) WHERE note ? 'cancelled' AND NOT owes_rows);
+	INSERT INTO kafka.relay_comparison (pipeline_id, "table", attempts, trust)
+	SELECT id, copy, 0, (note -> 'compared')::integer FROM kafka.relay_list_debts(p) WHERE note ? 'compared';
 	INSERT INTO kafka.snapshot_end
 	SELECT id, root FROM kafka.relay_list_debts(p) WHERE p.options @> '{"snapshot_metadata": true}'
 	GROUP BY root HAVING NOT bool_or(owes_rows);

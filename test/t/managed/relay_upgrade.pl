@@ -217,11 +217,10 @@ sends_only_new_changes($counts, 'a dump and restore');
 if (is_check_all())
 {
 	$counts = count_records();
-	my $position = query($source, 'SELECT pg_current_wal_lsn()');
-	wait_until { query($source, "SELECT confirmed_flush_lsn >= '$position' FROM pg_replication_slots
-		WHERE slot_name = 'kafka_relay_ru'") eq 't' } 'the notes';
+	release_source($relay);
+	resync_unchanged($relay);
 	replace_relay('second');
-	sends_only_new_changes($counts, 'a lost relay after the upgrade');
+	sends_only_new_changes($counts, 'a lost relay right after the upgrade');
 }
 
 skip_wal($source);

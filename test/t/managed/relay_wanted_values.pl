@@ -1,4 +1,5 @@
 # A relay is lost while TOASTed values are still to be fetched. Its successor reads only their rows, or else it warns.
+# A comparison that was pending is made by the successor.
 use strict;
 use warnings;
 
@@ -12,6 +13,7 @@ my $source = new_source('source');
 my $first  = do { local $ENV{TK_SPEEDUP} = ''; new_relay('first') };
 my $second = new_relay('second');
 my $third  = new_relay('third');
+my $fourth = new_relay('fourth');
 my $locker = open_session($source);
 my @tables = qw(docs narrowed repacked rewritten);
 
@@ -94,5 +96,18 @@ cmp_ok(count_scanned($source, 'docs') - $scanned, '<', 10, 'the successor has re
 adopt($third);
 is(list_warnings($third), 'docs:value_missing narrowed:value_missing rewritten:skipped',
 	'a key that the slot has passed gives a warning');
+
+# Only the topic of "docs" has rows that the rewrites change.
+wait_until { !query($source, q(SELECT count(*) FROM kafka_relay_wv.message WHERE body -> 'note' ? 'wanted')) }
+'the outdated note to go';
+query($third, $_) foreach q(SELECT kafka.dismiss_warnings('wv')), q(CALL kafka.pause('wv'));
+migrate_unreported($source, "ALTER TABLE $_ ALTER n TYPE int USING n + 1") foreach qw(docs repacked);
+wait_until { query($source, q(SELECT count(*) FROM kafka_relay_wv.message
+	WHERE body -> 'note' ? 'compared' AND NOT body ? 'until')) == 2 } 'the notes on the pending comparisons';
+lose_relay($third, $source);
+adopt($fourth);
+wait_until { !query($fourth, 'SELECT count(*) FROM kafka.relay_comparison') } 'the comparisons';
+is(list_warnings($fourth), 'docs:rows_missing', 'the successor compares, and warns only of a real difference');
+ok(logged($fourth, qr/has checked table public.repacked after a new file/), 'the log names the table that has passed');
 
 done_testing();
