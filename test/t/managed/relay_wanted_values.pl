@@ -98,8 +98,9 @@ is(list_warnings($third), 'docs:value_missing narrowed:value_missing rewritten:s
 	'a key that the slot has passed gives a warning');
 
 # Only the topic of "docs" has rows that the rewrites change.
-wait_until { !query($source, q(SELECT count(*) FROM kafka_relay_wv.message WHERE body -> 'note' ? 'wanted')) }
-'the outdated note to go';
+wait_until { !query($source, q(SELECT count(*) FROM kafka_relay_wv.message, pg_replication_slots
+	WHERE body -> 'note' ? 'wanted' AND ((body ->> 'until')::pg_lsn <= confirmed_flush_lsn) IS NOT TRUE)) }
+'the slot to pass the note on wanted keys';
 query($third, $_) foreach q(SELECT kafka.dismiss_warnings('wv')), q(CALL kafka.pause('wv'));
 migrate_unreported($source, "ALTER TABLE $_ ALTER n TYPE int USING n + 1") foreach qw(docs repacked);
 wait_until { query($source, q(SELECT count(*) FROM kafka_relay_wv.message
