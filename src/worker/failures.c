@@ -75,7 +75,9 @@ tk_note_failure(void)
 		memset(&failure->rows, 0, sizeof(failure->rows));
 	}
 	failure->needs_time = false;
-	if (!tk_is_running())
+
+	/* A pipeline that waits for the user is "running" before it has begun to decode. */
+	if (!tk_is_running() || !tk_wal_is_open())
 		return;
 
 	/* A WAL record that can't be read begins at the reader's position. */

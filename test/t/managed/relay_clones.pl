@@ -110,6 +110,9 @@ subtest 'a dump, and equal options' => sub {
 
 	$clone->safe_psql('postgres', $dump);
 	like(adopt($clone), qr/sends nothing yet, because the source lacks the slot/, 'the pipeline waits');
+	$staging->restart;
+	is(logged($staging, qr/terminated by signal/), 0, 'a waiting pipeline ends in order when its server stops');
+	ok(await_wait('lacks the slot'), 'the pipeline waits again after a restart');
 	start_over();
 	like(adopt($clone), qr/sends nothing yet, because the source lacks the slot/,
 		'a second adoption does not take the slot of the first one for the original');
