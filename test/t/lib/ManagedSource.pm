@@ -16,7 +16,7 @@ use TransactionalKafka;
 
 our @EXPORT = qw(new_source new_hosted_source new_relay address_of create_relay catch_up relay_becomes has_copies
   list_leftovers list_changes fold_topic try_sql open_session run_hint stop_applying migrate_unreported prepare_source
-  run_script_hint stores_rows store_argument repeat_unstored count_scanned lose_relay);
+  run_script_hint stores_rows store_argument repeat_unstored count_scanned lose_relay await_files);
 
 my $json = JSON::XS->new->canonical->allow_nonref;
 
@@ -190,6 +190,19 @@ sub migrate_unreported
 	my $off   = query($source, $alter);
 
 	query($source, "BEGIN; $off; $sql; " . $off =~ s/DISABLE/ENABLE ALWAYS/gr . '; COMMIT');
+	return;
+}
+
+# Waits until the relay knows the present files of these tables. After an unreported rewrite only a survey finds them,
+# for which catch_up() doesn't wait.
+sub await_files
+{
+	my ($relay, $source, @tables) = @_;
+	my $names = join ',', @tables;
+	my $files = query($source, "SELECT array_agg(pg_relation_filenode(t)) FROM unnest('{$names}'::regclass[]) t");
+
+	wait_until { query($relay, "SELECT array_agg(description ->> 'file') @> '$files' FROM kafka.relay_table") eq 't' }
+	'the survey';
 	return;
 }
 

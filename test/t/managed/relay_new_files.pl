@@ -24,10 +24,8 @@ sub cost_of
 	ref($_) eq 'CODE' ? $_->() : ref($_) ? migrate_unreported($source, $$_) : $source->safe_psql('postgres', $_)
 	  foreach @statements;
 	$holder->('COMMIT');
-	my $files = query($source, q(SELECT array_agg(relfilenode) FROM pg_class
-		WHERE relkind = 'r' AND relnamespace = 'public'::regnamespace));
-	wait_until { query($relay, "SELECT array_agg(description ->> 'file') @> '$files' FROM kafka.relay_table") eq 't' }
-	'the survey';
+	await_files($relay, $source, query($source, q(SELECT string_agg(oid::text, ',') FROM pg_class
+		WHERE relkind = 'r' AND relnamespace = 'public'::regnamespace)));
 	catch_up($relay);
 	my %read = map { $_ => 1 } slurp_file($source->logfile, $log) =~ /LOCK TABLE ONLY public\.(\w+) IN ACCESS SHARE/g;
 	my $warnings = query($relay, q(SELECT string_agg(concat_ws(' ', "table", kind), ', ' ORDER BY "table"::text, kind)

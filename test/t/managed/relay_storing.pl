@@ -38,11 +38,9 @@ sub set_store
 sub await_file
 {
 	my ($table) = @_;
-	my $file = query($source, "SELECT pg_relation_filenode('$table')");
 
 	query($relay, q(CALL kafka.alter_relay('st')));
-	wait_until { query($relay, "SELECT count(*) FROM kafka.relay_table WHERE description ->> 'file' = '$file'") }
-	'the survey';
+	await_files($relay, $source, $table);
 	return;
 }
 

@@ -129,6 +129,7 @@ migrate($_) foreach 'ALTER TABLE added ADD urgent boolean NOT NULL DEFAULT false
   . 'DELETE FROM gapped WHERE id = 20; ALTER TABLE gapped REPLICA IDENTITY DEFAULT';
 query($relay, 'ALTER TABLE direct.unreported ALTER v TYPE text USING upper(v)');
 migrate_unreported($source, "ALTER TABLE $_.unreported ALTER v TYPE text USING upper(v)") foreach qw(stored unstored);
+await_files($relay, $source, qw(stored.unreported unstored.unreported));
 await_repairs();
 
 has_sent('added',    '1 2 3', {}, 'a column with a default sends only the rows that the topic has');
