@@ -15,6 +15,9 @@ ALTER TABLE kafka.relay ADD relies_on_disk boolean NOT NULL DEFAULT false;
 ALTER TABLE kafka.relay_wanted ADD is_in_slot boolean;
 ALTER TABLE kafka.relay ADD wanted_passed pg_lsn NOT NULL DEFAULT '0/0';
 
+-- The source's file of a table whose snapshot goes by blocks.  "read_to" then has the place of the last row.
+ALTER TABLE kafka.relay_supply ADD source_file oid;
+
 -- The note of release_source(), until resync_relay() (src/relay/receiver/upgrade.sql)
 ALTER TABLE kafka.relay ADD released jsonb;
 
@@ -273,6 +276,19 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline, pg_lsn) IS 'internal: why a pipeline waits for the user';
 
+CREATE FUNCTION kafka.relay_choose_blocks(c kafka.relay_supply, demand jsonb, plan jsonb) RETURNS oid
+LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN CASE WHEN c.by_keys OR demand ? 'is_outbox' OR demand ? 'lacks_updates' AND plan @> '{"has_toasted": true}'
+			THEN NULL
+		WHEN c.source_file = (plan ->> 'file')::oid THEN c.source_file
+		WHEN c.rows_done = 0 AND (plan ->> 'size')::bigint > 1024 * 1024 AND plan -> 'is_sorted' = 'false'
+			THEN (plan ->> 'file')::oid END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_blocks(kafka.relay_supply, jsonb, jsonb) IS
+'internal: whether a snapshot goes by blocks';
+REVOKE ALL ON FUNCTION kafka.relay_choose_blocks(kafka.relay_supply, jsonb, jsonb) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_choose_doubt(earlier jsonb, received jsonb, is_late boolean, is_new boolean,
 	is_filled boolean, is_doubted boolean, has_obstacle boolean, are_both_empty boolean,
 	OUT why text, OUT difference text, OUT kind kafka.relay_doubt_kind)
@@ -433,7 +449,8 @@ CREATE OR REPLACE FUNCTION kafka.relay_choose_supply(demand jsonb, plan jsonb, m
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
 	c kafka.relay_supply;
-	found_row record;
+	file oid;
+	is_small boolean;
 	wanted record;
 	most integer;
 BEGIN
@@ -442,11 +459,18 @@ BEGIN
 	VALUES ((demand ->> 'pipeline')::integer, (demand ->> 'copy')::oid, (demand ->> 'by_keys')::boolean, plan -> 'key',
 		(plan ->> 'rows')::bigint, (plan ->> 'bytes')::bigint)
 	ON CONFLICT (pipeline_id, "table", by_keys) DO UPDATE
-	SET source_key = excluded.source_key, read_to = CASE s.source_key WHEN excluded.source_key THEN s.read_to END,
-		read_until = CASE s.source_key WHEN excluded.source_key THEN s.read_until END
-	RETURNING s, concat(s.ctid, s.xmin) AS version INTO found_row;
-	c := found_row.s;
-	state := jsonb_build_object('version', found_row.version);
+	SET source_key = s.source_key
+	RETURNING * INTO c;
+	file := kafka.relay_choose_blocks(c, demand, plan);
+	IF file IS DISTINCT FROM c.source_file OR file IS NULL AND c.source_key IS DISTINCT FROM plan -> 'key' THEN
+		c.read_to := NULL;
+		c.read_until := NULL;
+	END IF;
+	c.source_key := plan -> 'key';
+	UPDATE kafka.relay_supply s
+	SET source_key = c.source_key, source_file = file, read_to = c.read_to, read_until = c.read_until
+	WHERE (s.pipeline_id, s."table", s.by_keys) = (c.pipeline_id, c."table", c.by_keys)
+	RETURNING jsonb_build_object('version', concat(s.ctid, s.xmin)) INTO state;
 
 	-- Hints must know that a table has no ranges, but no description reports FORCE ROW LEVEL SECURITY.
 	UPDATE kafka.relay_table SET has_ranges = plan ? 'key'
@@ -469,16 +493,22 @@ BEGIN
 	END IF;
 
 	-- The id of a change has room for 65,535 rows of a read.
-	most := kafka.relay_choose_size(c.sizes, 'read', 25000, most_bytes);
-	request := jsonb_strip_nulls(jsonb_build_object('key', c.source_key, 'limit', most, 'rows', true,
-		'after', c.read_to));
+	-- A small table takes one read, and so needs no bounds.  Its values may be compressed to a sixteenth.
+	is_small := NOT c.by_keys AND c.sizes = '{}' AND (plan ->> 'size')::bigint <= most_bytes / 16;
+	most := CASE WHEN is_small THEN 25000 ELSE kafka.relay_choose_size(c.sizes, 'read', 25000, most_bytes) END;
+	request := jsonb_build_object('key', c.source_key, 'limit', most, 'rows', true);
 	IF c.by_keys THEN
 		wanted := kafka.relay_take_wanted(c, key, most);
 		keys := wanted.keys;
 		state := state || jsonb_build_object('taken', wanted.taken, 'is_full', wanted.is_full);
 		request := CASE WHEN keys IS NOT NULL THEN request END;
+	ELSIF key IS NULL THEN
+		request := NULL;
+	ELSIF file IS NOT NULL THEN
+		request := request || jsonb_build_object('file', file, 'blocks', coalesce(c.read_to[1], ''));
 	ELSE
-		request := CASE WHEN key IS NOT NULL THEN request || kafka.relay_request_bounds(plan, c.read_until) END;
+		request := request || jsonb_strip_nulls(jsonb_build_object('after', c.read_to))
+			|| CASE WHEN is_small THEN '{}' ELSE kafka.relay_request_bounds(plan, c.read_until) END;
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_supply(jsonb, jsonb, bigint) IS 'internal: the next read for a pipeline';

@@ -11,7 +11,8 @@
 -- nulls.
 --
 -- "blocks" asks for at most "limit" rows in their physical order instead, without any index.  Its value is empty, or
--- the place that the last such read has returned.  "Unsound indexes" in ../README says who asks for that.
+-- the place that the last such read has returned.  A place holds only for the table's "file", if the request names one.
+-- "Unsound indexes" and "Snapshots by blocks" in ../README say who asks for blocks.
 --
 -- To plan a query, PostgreSQL evaluates functions in the table's indexes, constraints and statistics.  CREATE INDEX
 -- doesn't wait for a reader's lock, so no check of the catalog excludes such functions.  They can undo SET ROLE, but
@@ -442,12 +443,30 @@ BEGIN
 		LIMIT 1);
 END $$;
 
+-- Returns the "size" of a table with its TOASTed values, whether it has any, and whether its rows are known to lie in the
+-- order of the key.  The result is empty while another transaction has locked the table.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_layout(relid oid, key jsonb) RETURNS jsonb
+LANGUAGE plpgsql SET lock_timeout = '1ms' AS $$
+BEGIN
+	RETURN jsonb_build_object('size', pg_table_size(relid),
+		'has_toasted', (SELECT pg_relation_size(reltoastrelid) > 0 FROM pg_class WHERE oid = relid),
+		'is_sorted', jsonb_array_length(key) = 1 AND EXISTS (
+			SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute a ON attrelid = c.oid
+			WHERE c.oid = relid AND attnum = (key -> 0 ->> 'number')::smallint AND attcollation = 0
+				AND 0.999 < (SELECT abs(correlation) FROM pg_stats s
+					WHERE (schemaname, tablename, s.attname, inherited) = (nspname, relname, a.attname, false))));
+EXCEPTION WHEN lock_not_available THEN
+	RETURN '{}';
+END $$;
+
 -- Says how the table can be read, and whether that must wait for a writer.  "horizon" in the result is later than all
 -- transactions that have written so far.  published: such a horizon from when the table was published.  forgotten: one
 -- from when the relay has lost track of the commits that it has applied, which may still wait for a standby.
 --
 -- Only a key with a collation has "index_files".  If a read has found an index unsound, the relay adds these files to
 -- the preferred key, and gets "unsound" until REINDEX has replaced them.
+--
+-- Only a table whose UPDATEs are published has "file", because only then the stream shows each row that leaves its block.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.plan_read(relid oid, preferred jsonb, published xid8, forgotten xid8)
 RETURNS jsonb LANGUAGE plpgsql AS $$
 DECLARE
@@ -475,13 +494,15 @@ BEGIN
 		'server', kafka_relay_NAME.name_server(), 'index_files', files, 'unsound', reason, 'hint', hint,
 		'horizon', pg_current_xact_id(), 'encoding', getdatabaseencoding(), 'has_bounds', true,
 		'obstacle', obstacle,
+		'file', CASE WHEN (kafka_relay_NAME.find_membership(relid)).kind = 'all' THEN pg_relation_filenode(relid) END,
 		'grant', CASE WHEN reader IS NULL AND obstacle IS NULL THEN kafka_relay_NAME.propose_temporary(ARRAY[relid]) END,
 		'is_empty', CASE WHEN reader IS NULL THEN nullif(coalesce(pg_relation_size(relid), 0) = 0, false) END,
 		'bytes', (SELECT relpages FROM pg_class WHERE oid = relid) * current_setting('block_size')::bigint,
 		'rows', (SELECT CASE WHEN reltuples > 0 THEN reltuples::bigint ELSE pg_stat_get_live_tuples(relid) END
 			FROM pg_class WHERE oid = relid),
 		'writer', kafka_relay_NAME.find_old_writer(relid,
-			greatest(published, CASE WHEN current_setting('synchronous_standby_names') <> '' THEN forgotten END))));
+			greatest(published, CASE WHEN current_setting('synchronous_standby_names') <> '' THEN forgotten END)))
+		|| kafka_relay_NAME.describe_layout(relid, key));
 END $$;
 
 -- For a transaction that has locked the table.  "digests" are those of the table and of its types.  "call" is a FROM
@@ -495,6 +516,8 @@ BEGIN
 		OR reader IS DISTINCT FROM (SELECT 'pg_temp.read_as_' || relowner FROM pg_class WHERE oid = relid)
 	THEN
 		RAISE 'the table has changed its key or its owner' USING ERRCODE = 'serialization_failure';
+	ELSIF (request ->> 'file')::oid <> pg_relation_filenode(relid) THEN
+		RAISE 'the table has a new file' USING ERRCODE = 'serialization_failure';
 	END IF;
 	snapshot := pg_current_snapshot();
 	"position" := pg_current_wal_lsn();

@@ -250,7 +250,7 @@ tk_store_fetched_rows(Oid copy, List *columns, bool by_keys, bool may_skip, copy
 	return fetched;
 }
 
-void
+char *
 tk_parse_fetched_rows(Relation copy, List *columns, copy_data_source_cb read, TkTakeRow take, void *arg)
 {
 	Fetch		fetch = {.copy = copy};
@@ -258,6 +258,7 @@ tk_parse_fetched_rows(Relation copy, List *columns, copy_data_source_cb read, Tk
 	CopyFromState input = BeginCopyFrom(NULL, copy, NULL, NULL, false, read, columns, list_make1(encoding));
 	TupleTableSlot *slot = MakeSingleTupleTableSlot(RelationGetDescr(copy), &TTSOpsVirtual);
 	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "relay row", ALLOCSET_DEFAULT_SIZES);
+	StringInfo	place = makeStringInfo();
 	char	  **fields;
 	int			nfields;
 
@@ -268,6 +269,9 @@ tk_parse_fetched_rows(Relation copy, List *columns, copy_data_source_cb read, Tk
 
 		if (nfields < list_length(columns))
 			elog(ERROR, "the source has sent a row that doesn't fit its table");
+		resetStringInfo(place);
+		if (nfields > list_length(columns) && fields[list_length(columns)] != NULL)
+			appendStringInfoString(place, fields[list_length(columns)]);
 		fill_slot(&fetch, slot, fields, NULL, list_length(columns));
 		if (memchr(slot->tts_isnull, false, slot->tts_tupleDescriptor->natts) != NULL)
 			take(ExecCopySlotHeapTuple(slot), arg);
@@ -277,4 +281,5 @@ tk_parse_fetched_rows(Relation copy, List *columns, copy_data_source_cb read, Tk
 	MemoryContextDelete(context);
 	ExecDropSingleTupleTableSlot(slot);
 	EndCopyFrom(input);
+	return place->len > 0 ? place->data : NULL;
 }

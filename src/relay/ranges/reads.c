@@ -212,7 +212,7 @@ tk_read_rows(TkRead *read, Relation copy, int applied, TkTakeRow take, void *arg
 	fetching = read;
 	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(begun)));
 	PushActiveSnapshot(GetTransactionSnapshot());
-	tk_parse_fetched_rows(copy, columns, read_text, take, arg);
+	read->place = tk_parse_fetched_rows(copy, columns, read_text, take, arg);
 	PopActiveSnapshot();
 	tk_count_read_bytes(read->bytes, begun_us);
 	read->took_ms += (tk_now_us() - begun_us) / 1000;
@@ -248,10 +248,10 @@ read_received(void *buffer, int least, int most)
 }
 
 void
-tk_parse_received_rows(const TkRead *read, Relation copy, StringInfo text, TkTakeRow take, void *arg)
+tk_parse_received_rows(TkRead *read, Relation copy, StringInfo text, TkTakeRow take, void *arg)
 {
 	received = text;
-	tk_parse_fetched_rows(copy, tk_list_fitting_columns(read), read_received, take, arg);
+	read->place = tk_parse_fetched_rows(copy, tk_list_fitting_columns(read), read_received, take, arg);
 }
 
 void

@@ -29,6 +29,7 @@ typedef struct TkRead
 	const char *digests;
 	const char *keys;
 	const char *hashes;
+	const char *place;			/* of the last row, in a read by blocks */
 	int64		bytes;
 	int64		took_ms;		/* in proportion to the rows */
 
@@ -56,7 +57,7 @@ extern void tk_read_rows(TkRead *read, Relation copy, int applied, TkTakeRow tak
  * snapshot sees all that the relay had applied at tk_plan_read().
  */
 extern StringInfo tk_receive_rows(TkRead *read);
-extern void tk_parse_received_rows(const TkRead *read, Relation copy, StringInfo text, TkTakeRow take, void *arg);
+extern void tk_parse_received_rows(TkRead *read, Relation copy, StringInfo text, TkTakeRow take, void *arg);
 
 /*
  * Returns the copy's columns.  Raises an error if the copy has a newer doubt, or if the read has other columns, as it

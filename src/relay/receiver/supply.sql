@@ -67,15 +67,30 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_take_wanted(kafka.relay_supply, smallint[], integer) IS
 'internal: the keys of the next read';
 
+-- Returns the source's file if a snapshot goes by blocks, and NULL if it goes by keys.  See "Snapshots by blocks" in
+-- ../README.
+CREATE FUNCTION kafka.relay_choose_blocks(c kafka.relay_supply, demand jsonb, plan jsonb) RETURNS oid
+LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN CASE WHEN c.by_keys OR demand ? 'is_outbox' OR demand ? 'lacks_updates' AND plan @> '{"has_toasted": true}'
+			THEN NULL
+		WHEN c.source_file = (plan ->> 'file')::oid THEN c.source_file
+		WHEN c.rows_done = 0 AND (plan ->> 'size')::bigint > 1024 * 1024 AND plan -> 'is_sorted' = 'false'
+			THEN (plan ->> 'file')::oid END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_blocks(kafka.relay_supply, jsonb, jsonb) IS
+'internal: whether a snapshot goes by blocks';
+
 -- Returns the request for the next read, if there is one.  "state" is for kafka.relay_conclude_supply().  "refusal"
--- says why the pipeline won't get some of its rows.  If the source reads by another key, a snapshot begins at its first
--- row.
+-- says why the pipeline won't get some of its rows.  A cursor holds for one key, or for one file.  If the snapshot must
+-- go by another, it begins at its first row.
 CREATE FUNCTION kafka.relay_choose_supply(demand jsonb, plan jsonb, most_bytes bigint, OUT request jsonb, OUT keys text,
 	OUT state jsonb, OUT key smallint[], OUT refusal text, OUT hint text)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
 	c kafka.relay_supply;
-	found_row record;
+	file oid;
+	is_small boolean;
 	wanted record;
 	most integer;
 BEGIN
@@ -84,11 +99,18 @@ BEGIN
 	VALUES ((demand ->> 'pipeline')::integer, (demand ->> 'copy')::oid, (demand ->> 'by_keys')::boolean, plan -> 'key',
 		(plan ->> 'rows')::bigint, (plan ->> 'bytes')::bigint)
 	ON CONFLICT (pipeline_id, "table", by_keys) DO UPDATE
-	SET source_key = excluded.source_key, read_to = CASE s.source_key WHEN excluded.source_key THEN s.read_to END,
-		read_until = CASE s.source_key WHEN excluded.source_key THEN s.read_until END
-	RETURNING s, concat(s.ctid, s.xmin) AS version INTO found_row;
-	c := found_row.s;
-	state := jsonb_build_object('version', found_row.version);
+	SET source_key = s.source_key
+	RETURNING * INTO c;
+	file := kafka.relay_choose_blocks(c, demand, plan);
+	IF file IS DISTINCT FROM c.source_file OR file IS NULL AND c.source_key IS DISTINCT FROM plan -> 'key' THEN
+		c.read_to := NULL;
+		c.read_until := NULL;
+	END IF;
+	c.source_key := plan -> 'key';
+	UPDATE kafka.relay_supply s
+	SET source_key = c.source_key, source_file = file, read_to = c.read_to, read_until = c.read_until
+	WHERE (s.pipeline_id, s."table", s.by_keys) = (c.pipeline_id, c."table", c.by_keys)
+	RETURNING jsonb_build_object('version', concat(s.ctid, s.xmin)) INTO state;
 
 	-- Hints must know that a table has no ranges, but no description reports FORCE ROW LEVEL SECURITY.
 	UPDATE kafka.relay_table SET has_ranges = plan ? 'key'
@@ -111,16 +133,22 @@ BEGIN
 	END IF;
 
 	-- The id of a change has room for 65,535 rows of a read.
-	most := kafka.relay_choose_size(c.sizes, 'read', 25000, most_bytes);
-	request := jsonb_strip_nulls(jsonb_build_object('key', c.source_key, 'limit', most, 'rows', true,
-		'after', c.read_to));
+	-- A small table takes one read, and so needs no bounds.  Its values may be compressed to a sixteenth.
+	is_small := NOT c.by_keys AND c.sizes = '{}' AND (plan ->> 'size')::bigint <= most_bytes / 16;
+	most := CASE WHEN is_small THEN 25000 ELSE kafka.relay_choose_size(c.sizes, 'read', 25000, most_bytes) END;
+	request := jsonb_build_object('key', c.source_key, 'limit', most, 'rows', true);
 	IF c.by_keys THEN
 		wanted := kafka.relay_take_wanted(c, key, most);
 		keys := wanted.keys;
 		state := state || jsonb_build_object('taken', wanted.taken, 'is_full', wanted.is_full);
 		request := CASE WHEN keys IS NOT NULL THEN request END;
+	ELSIF key IS NULL THEN
+		request := NULL;
+	ELSIF file IS NOT NULL THEN
+		request := request || jsonb_build_object('file', file, 'blocks', coalesce(c.read_to[1], ''));
 	ELSE
-		request := CASE WHEN key IS NOT NULL THEN request || kafka.relay_request_bounds(plan, c.read_until) END;
+		request := request || jsonb_strip_nulls(jsonb_build_object('after', c.read_to))
+			|| CASE WHEN is_small THEN '{}' ELSE kafka.relay_request_bounds(plan, c.read_until) END;
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_supply(jsonb, jsonb, bigint) IS 'internal: the next read for a pipeline';

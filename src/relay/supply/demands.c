@@ -47,12 +47,18 @@
 
 #define BEHIND_MS 10
 
+/* The snapshots of small tables share a turn for this time, and at most so many share the round trip for their plans. */
+#define SMALL_TABLES_MS 1000
+#define PLANS_MAX 32
+
 typedef struct Supply
 {
 	TkRead		read;			/* first, so that a step can cast its argument */
 	TkSupplyHead head;
 	const char *demand;			/* JSON */
 	const char *source_key;		/* of the earlier reads, or NULL */
+	TkTextRows	plans;			/* without rows: the read asks for its own plan */
+	int			place;			/* in these */
 	TkHeldRows	held;
 }			Supply;
 
@@ -63,6 +69,14 @@ typedef struct Turn
 	long		pause_ms;		/* -1: nothing waits */
 } Turn;
 
+/* The first reads of snapshots whose plans are asked for together */
+typedef struct PlanGroup
+{
+	TkRead		reads[PLANS_MAX];	/* first, so that a step can cast its argument */
+	int			n;
+	TkTextRows	plans;
+} PlanGroup;
+
 /* Where the WAL ended after the latest turns with ranges, the oldest first */
 static XLogRecPtr turn_ends[TURNS_AHEAD];
 
@@ -70,6 +84,45 @@ void
 tk_announce_demand(void)
 {
 	TK_SET_RELAY_STATE(has_demand, true);
+}
+
+/* Returns the tables (TkSentTable) to whose topics the pipeline sends the rows.  Needs a privileged section. */
+static List *
+list_sent_tables(const Supply * supply)
+{
+	Oid			relid = supply->read.doubt->table.copy;
+	List	   *tables = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_find_sent_by_any(tk_tables_above(list_make1_oid(relid))))
+	{
+		const TkSentTable *table = lfirst(lc);
+
+		if (table->d->pipeline_id == supply->head.pipeline_id && tk_sends_rows_of(table, relid))
+			tables = lappend(tables, lfirst(lc));
+	}
+	return tables;
+}
+
+/* Returns what kafka.relay_choose_blocks() must know of the pipeline, as JSON. */
+static const char *
+describe_sending(const Supply * supply)
+{
+	bool		is_outbox = false;
+	bool		lacks_updates = false;
+	Privileged	saved;
+	ListCell   *lc;
+
+	tk_begin_section(&saved);
+	foreach(lc, list_sent_tables(supply))
+	{
+		const TkSentTable *table = lfirst(lc);
+
+		is_outbox |= table->entry->outbox;
+		lacks_updates |= (table->operations & TK_OP_UPDATE) == 0;
+	}
+	tk_end_section(&saved);
+	return is_outbox ? "{\"is_outbox\": true}" : lacks_updates ? "{\"lacks_updates\": true}" : "{}";
 }
 
 static void
@@ -81,7 +134,7 @@ warn_of_refusal(const Supply * supply, const char *why, const char *hint)
 	ListCell   *lc;
 
 	tk_begin_section(&saved);
-	foreach(lc, tk_find_sent_by_any(tk_tables_above(list_make1_oid(relid))))
+	foreach(lc, list_sent_tables(supply))
 	{
 		const TkSentTable *table = lfirst(lc);
 		TkWarning	warning = {.kind = by_keys ? TK_WARNING_VALUE_MISSING : TK_WARNING_ROWS_MISSING,.hint = hint};
@@ -90,8 +143,7 @@ warn_of_refusal(const Supply * supply, const char *why, const char *hint)
 		warning.members = list_make1_oid(relid);
 		warning.reason = psprintf("the topic of table %s lacks %s, because %s", tk_qualified_name(table->relid),
 								  by_keys ? "TOASTed values" : "existing rows", why);
-		if (table->d->pipeline_id == supply->head.pipeline_id && tk_sends_rows_of(table, relid))
-			tk_warn(table->d, &warning);
+		tk_warn(table->d, &warning);
 	}
 	tk_end_section(&saved);
 }
@@ -101,13 +153,15 @@ plan_supply(void *arg)
 {
 	Supply	   *supply = (Supply *) arg;
 	TkRead	   *read = &supply->read;
+	const char *sending = supply->head.snapshot != 0 ? describe_sending(supply) : "{}";
 	TkTextRows	chosen;
 
-	if (tk_plan_read(read, supply->source_key, NULL) != NULL)
+	if ((supply->plans.nrows > 0 ? tk_take_plan(read, supply->plans, supply->place) :
+		 tk_plan_read(read, supply->source_key, NULL)) != NULL)
 		tk_raise_changed();
 	chosen = tk_relay_query("SELECT request, keys, state, refusal, hint "
-							"FROM kafka.relay_choose_supply($1::jsonb, $2::jsonb, $3::bigint)",
-							TK_ARGS(supply->demand, read->plan,
+							"FROM kafka.relay_choose_supply($1::jsonb || $2::jsonb, $3::jsonb, $4::bigint)",
+							TK_ARGS(supply->demand, sending, read->plan,
 									psprintf(INT64_FORMAT, tk_limit_read_bytes(STEP_BYTES))));
 	read->request = tk_text_at(chosen, 0, 0);
 	read->asked = tk_text_at(chosen, 0, 1);
@@ -183,9 +237,9 @@ shorten_pause(Turn *turn, long ms)
 	turn->pause_ms = turn->pause_ms < 0 ? ms : Min(turn->pause_ms, ms);
 }
 
-/* Makes the read for a row of kafka.relay_list_demands().  Returns the bytes that it holds. */
-static Size
-begin_supply(Turn *turn, int32 pipeline_id, TkTextRows demands, int row)
+/* Takes a row of kafka.relay_list_demands().  Returns NULL if the table can't be read now. */
+static Supply *
+make_supply(const Turn *turn, int32 pipeline_id, TkTextRows demands, int row)
 {
 	List	   *copies = tk_list_readable(turn->relay, psprintf("\"table\" = %s::oid AND is_supplied AND "
 																"(doubt IS NULL OR keeps_rows)",
@@ -193,13 +247,69 @@ begin_supply(Turn *turn, int32 pipeline_id, TkTextRows demands, int row)
 	Supply	   *supply = palloc0(sizeof(Supply));
 
 	if (copies == NIL)
-		return 0;
+		return NULL;
 	supply->head.pipeline_id = pipeline_id;
 	supply->head.snapshot = (int32) Min(tk_int_at(demands, row, 1), PG_INT32_MAX);
 	supply->demand = tk_text_at(demands, row, 2);
 	supply->source_key = tk_text_at(demands, row, 3);
 	supply->read.step = "read";
 	supply->read.doubt = linitial(copies);
+	return supply;
+}
+
+static bool
+ask_for_plans(void *arg)
+{
+	PlanGroup  *group = (PlanGroup *) arg;
+	const char *const published[PLANS_MAX] = {0};
+
+	group->plans = tk_ask_for_plans(group->reads, group->n, published);
+	return true;
+}
+
+/*
+ * Returns the supplies for the next due demands, and moves *row past these.  Several first reads of snapshots come
+ * together, with their plans.  If the source refuses these, each read asks for its own, so that only one table fails.
+ */
+static List *
+take_demands(const Turn *turn, int32 pipeline_id, TkTextRows demands, int *row, int most)
+{
+	PlanGroup  *group = palloc0(sizeof(PlanGroup));
+	List	   *supplies = NIL;
+	ListCell   *lc;
+
+	for (; *row < demands.nrows && tk_bool_at(demands, *row, 4) && group->n < most; ++*row)
+	{
+		bool		has_key = tk_text_at(demands, *row, 3) != NULL;
+		Supply	   *supply;
+
+		if (has_key && supplies != NIL)
+			break;
+		if ((supply = make_supply(turn, pipeline_id, demands, *row)) == NULL)
+			continue;
+		supplies = lappend(supplies, supply);
+		group->reads[group->n++] = supply->read;
+		most = has_key ? 1 : most;
+	}
+	if (group->n < 2)
+		return supplies;
+	group->reads->source = tk_open_reader(turn->relay);
+	(void) tk_attempt_read(ask_for_plans, group->reads);
+	foreach(lc, supplies)
+	{
+		Supply	   *supply = lfirst(lc);
+
+		supply->plans = group->plans;
+		supply->place = foreach_current_index(lc);
+		supply->read.gaps = group->reads[supply->place].gaps;
+	}
+	return supplies;
+}
+
+/* Makes the read.  Returns the bytes that it holds. */
+static Size
+begin_supply(Turn *turn, Supply * supply)
+{
 	supply->read.source = tk_open_reader(turn->relay);
 	turn->supplies = lappend(turn->supplies, supply);
 	(void) tk_attempt_read(plan_supply, &supply->read);
@@ -209,15 +319,22 @@ begin_supply(Turn *turn, int32 pipeline_id, TkTextRows demands, int row)
 	return supply->held.bytes;
 }
 
-/* Keys and ranges each get a part of the turn, so that neither can starve the other. */
+/*
+ * Keys and ranges each get a part of the turn, so that neither can starve the other.  A plan that its turn doesn't use is
+ * wasted, so a group has at most twice as many tables as the last turn has read.
+ */
 static void
 serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
 {
+	static int	last_reads = 0;
 	TkTextRows	demands = tk_relay_query("SELECT * FROM kafka.relay_list_demands($1::integer, $2::boolean)",
 										 TK_ARGS(psprintf("%d", pipeline->pipeline_id), by_keys ? "true" : "false"));
 	XLogRecPtr	covered = pg_atomic_read_u64(&pipeline->entry->covered_lsn);
-	int64		deadline = tk_deadline_in(TK_STEP_MS);
+	int64		deadline = tk_deadline_in(by_keys ? TK_STEP_MS : SMALL_TABLES_MS);
+	int			most = by_keys ? 1 : Min(Max(2 * last_reads, 2), PLANS_MAX);
+	List	   *supplies = NIL;
 	Size		bytes = 0;
+	int			row = 0;
 
 	if (demands.nrows == 0)
 		return;
@@ -227,9 +344,13 @@ serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
 		shorten_pause(turn, BEHIND_MS);
 		return;
 	}
-	for (int i = 0; i < demands.nrows && tk_bool_at(demands, i, 4); i++)
+	for (int reads = 1;; reads++)
 	{
-		bytes += begin_supply(turn, pipeline->pipeline_id, demands, i);
+		if (supplies == NIL && (supplies = take_demands(turn, pipeline->pipeline_id, demands, &row, most)) == NIL)
+			return;
+		bytes += begin_supply(turn, linitial(supplies));
+		supplies = list_delete_first(supplies);
+		last_reads = by_keys ? last_reads : reads;
 		if (!by_keys || bytes >= STEP_BYTES / 16 || tk_ms_until(deadline) == 0)
 			turn->pause_ms = 0;
 		if (bytes >= STEP_BYTES / 16 || tk_ms_until(deadline) == 0 || tk_await_read_rate() > 0)

@@ -118,8 +118,9 @@ tk_hold_rows(TkRead *read, TkHeldRows *held)
 	held->context = CurrentMemoryContext;
 	held->file = copy->rd_rel->relfilenode;
 	tk_read_rows(read, copy, tk_collect_applied(), hold_row, held);
-	if (held->rows != NIL)
-		held->last = tk_print_supply_key(copy, &held->key, llast(held->rows));
+	if (held->rows != NIL && read->asked == NULL)
+		held->last = read->place != NULL ? psprintf("{\"%s\"}", read->place) :
+			tk_print_supply_key(copy, &held->key, llast(held->rows));
 	table_close(copy, NoLock);
 }
 

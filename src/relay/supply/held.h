@@ -20,7 +20,7 @@ typedef struct TkHeldRows
 	List	   *rows;			/* of HeapTuple; NULL: the row was deleted */
 	bool		has_left_key;	/* a change has deleted one of the rows, or given it another key */
 	Size		bytes;
-	char	   *last;			/* the key of the last row that was read, as an array's text; NULL: none */
+	char	   *last;			/* the key or place of a range's last row, as an array's text; NULL: none */
 } TkHeldRows;
 
 /* Reads the rows.  The locks that this takes should be released before the caller waits for the stream. */

@@ -210,7 +210,7 @@ keep_row(HeapTuple row, void *arg)
 
 /* Sets step->rows, and returns their keys. */
 static List *
-parse_rows(Step *step, const TkRead *read, Relation copy, StringInfo text)
+parse_rows(Step *step, TkRead *read, Relation copy, StringInfo text)
 {
 	int			level = tk_pin_formats();
 	List	   *keys = NIL;
@@ -228,17 +228,8 @@ parse_rows(Step *step, const TkRead *read, Relation copy, StringInfo text)
 	return keys;
 }
 
-/* In a read by blocks each line ends with the place of its row. */
-static char *
-request_next_blocks(const StringInfoData *text)
-{
-	const char *place = strrchr(text->data, '\t') + 1;
-
-	return psprintf("{\"blocks\": \"%.*s\"}", (int) strcspn(place, "\n"), place);
-}
-
 static void
-move_cursor(Step *step, const TkRead *read, const List *keys, const StringInfoData *text)
+move_cursor(Step *step, const TkRead *read, const List *keys)
 {
 	TkScanCursor *cursor = step->scan->cursor;
 	TkTextRows	next;
@@ -254,7 +245,8 @@ move_cursor(Step *step, const TkRead *read, const List *keys, const StringInfoDa
 								  keys != NIL ? llast(keys) : NULL));
 	keep_text(&cursor->sizes, tk_text_at(next, 0, 0));
 	if (step->is_full && step->asked == NIL)
-		keep_text(&cursor->place, step->scan->by_blocks ? request_next_blocks(text) : tk_text_at(next, 0, 1));
+		keep_text(&cursor->place,
+				  step->scan->by_blocks ? psprintf("{\"blocks\": \"%s\"}", read->place) : tk_text_at(next, 0, 1));
 }
 
 /* The locks are not awaited, because a deadlock could end the apply worker. */
@@ -280,7 +272,7 @@ read_rows(Step *step, TkRead *read)
 	MemoryContextSwitchTo(step->context);
 	PopActiveSnapshot();
 	table_close(copy, NoLock);
-	move_cursor(step, read, keys, text);
+	move_cursor(step, read, keys);
 }
 
 /* Returns false, so that the locks are released. */
