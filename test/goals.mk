@@ -10,7 +10,8 @@
 ##
 ## Everyday tests
 ##   make quick              the fastest and most telling tests, in two minutes
-##   make check              the main tests, with fixed seeds; installs what is missing (Debian)
+##   make check              one telling test for each promise, in five minutes; installs what is missing (Debian)
+##   make check-more         the other tests that run for each change, in 15 to 20 minutes
 ##   make unit               the unit tests of the pure parts only
 ##   make test_oversize      one unit test; those that need a Kafka broker run by "test/check unit NAME"
 ##   make lint               clang-tidy (briefly; in depth in "make check-all"), shellcheck, perlcritic, ruff and mypy
@@ -18,7 +19,7 @@
 ##   make indent-check       only reports the files that this would change
 ##
 ## Longer tests
-##   make check-all          also the files of test/long, permutations, soak and fuzz runs, fresh seeds and the linters
+##   make check-all          both, with the files of test/long, permutations, soak and fuzz runs, fresh seeds and lint
 ##   make cassert            all tests on a PostgreSQL with assertions, which it builds from Debian's source package;
 ##                           CASSERT=18 chooses that version
 ##   make simulate           the checkpoint protocol simulated, optimized: TK_SEEDS=1000000 make simulate
@@ -34,7 +35,7 @@
 ##                           check-all"
 ##   make suite              PostgreSQL's own regression tests in a database whose tables are all published, and its
 ##                           isolation tests also in the source of a relay (15 minutes)
-##   make failovers          70 failovers under load, at each step of a checkpoint (15 minutes); "make check" has two
+##   make failovers          70 failovers under load, at each step of a checkpoint (15 minutes); CI has two
 ##   make cluster            three brokers with three replicas restart under load, one by one and all at once (5
 ##                           minutes)
 ##
@@ -80,10 +81,10 @@
 # These stand on their own, without PGXS: check and demo work before PostgreSQL is installed, and PGXS has a "check"
 # of its own.
 ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
-OWN_GOALS = check check-all times quick lint cassert updates stored-records demo deb dist bench bounds matrix \
-	packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs simulate \
-	indent indent-check bench-short peers figures connectors frameworks applications neighbours citus container \
-	demo-relay old-libcurl relayed-scenarios operated-relay night year schema help $(ONE_TEST)
+OWN_GOALS = check check-more check-all times quick lint cassert updates stored-records demo deb dist bench bounds \
+	matrix packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs \
+	simulate indent indent-check bench-short peers figures connectors frameworks applications neighbours citus \
+	container demo-relay old-libcurl relayed-scenarios operated-relay night year schema help $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
 .PHONY: $(MAKECMDGOALS)
@@ -92,7 +93,10 @@ help:
 	@sed -n 's/^## \{0,1\}//p' test/goals.mk
 
 check:
-	@test/check
+	@test/check main
+
+check-more:
+	@test/check more
 
 check-all:
 	@TK_LINT=1 test/check all

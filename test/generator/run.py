@@ -26,7 +26,7 @@ from rounds import SEEDS_IN_ROUND, Lane, PipelineStopped, Round
 from scenario import Scenario
 
 # The tiers play only a part of each round, because their time is better spent on different pipelines. The rounds of
-# "make check" have JSON, Avro and Protocol Buffers, each kind of fault, and kafka.verify().
+# the short tier have JSON, Avro and Protocol Buffers, each kind of fault, and kafka.verify().
 SHORT_ROUNDS, SHORT_SEEDS = (0, 4, 9), 10
 # "make check-all" adds fresh rounds to fixed ones, on which the figures of check_sample() can rely.
 LONG_ROUNDS, LONG_SEEDS, FRESH_ROUNDS = range(12), 20, 10
@@ -34,7 +34,7 @@ LONG_ROUNDS, LONG_SEEDS, FRESH_ROUNDS = range(12), 20, 10
 SHORT_REPAIRED_ROUNDS, FRESH_REPAIRED_ROUNDS = (0, 4), 4
 # With a relay a round costs twice as much, and is played in both modes, so the tiers have fewer.
 SHORT_RELAYED_ROUND, SHORT_RELAYED_SEEDS, FRESH_RELAYED_ROUNDS = 1, 5, 4
-# After the fixed rounds each fourth has column_rules. "make check" has a deny list with a restore, and with
+# After the fixed rounds each fourth has column_rules. The short tier has a deny list with a restore, and with
 # a relay an allow list.
 RULES_EVERY, SHORT_RULED_ROUND, SHORT_RULED_SEEDS = 4, 33 if features.HAS_RELAY else 17, 4
 SHOWN_RECORDS = 200

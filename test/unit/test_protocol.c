@@ -626,7 +626,7 @@ runs_at_the_limits_of_the_marker_repair_end_rightly(void)
 	with_watermarks = false;
 }
 
-/* A crash of every kind after every single step of a run.  In "make check" the kinds take turns. */
+/* A crash of every kind after every single step of a run.  In the short tier the kinds take turns. */
 static long
 crash_everywhere(uint64_t seed, unsigned steps)
 {

@@ -1,4 +1,4 @@
-# Exactly once with other implementations of Kafka, as far as Dialect.pm can imitate them. "make check" takes Redpanda.
+# Exactly once with other implementations of Kafka, as far as Dialect.pm can imitate them. CI takes Redpanda.
 use strict;
 use warnings;
 

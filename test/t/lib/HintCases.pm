@@ -8,7 +8,7 @@
 #   create    the table, by default with the columns id and v and three rows
 #   options   of the table
 #   provoke   SQL, or code that gets the topic. Without it the warning is there from the start
-#   ways      each is a list of steps for follow_hint(). The first follows the hint, and "make check" takes only that
+#   ways      each is a list of steps for follow_hint(). The first follows the hint, and the short tier takes only that
 #   rounds    so often the hint is followed, because it tells of one partition or one step at a time
 #   result    of verify() at the end, if it isn't "equal"
 #   only      the one cleanup.policy that makes sense

@@ -1,6 +1,6 @@
-# What differs between "make check" and "make check-all", and the seed of random choices.
+# What differs between the short tier and "make check-all", and the seed of random choices.
 #
-# In "make check" a file has one case of each behaviour, and makes the same choices in each run. "make check-all"
+# In the short tier a file has one case of each behaviour, and makes the same choices in each run. "make check-all"
 # adds the repetitions, the permutations and the large sizes, with a fresh seed, and the files of test/long.
 package Tier;
 
@@ -14,7 +14,7 @@ our @EXPORT_OK = qw(is_check_all by_tier seed);
 
 sub is_check_all { return !!$ENV{TK_ALL}; }
 
-# Returns the first value in "make check" and the second one in "make check-all": by_tier(3, 20).
+# Returns the first value in the short tier and the second one in "make check-all": by_tier(3, 20).
 sub by_tier
 {
 	my ($short, $long) = @_;

@@ -1,5 +1,5 @@
 # Every hint of a warning works on a relay that stores nothing, and names the server on which each step is taken.
-# The cases are those of warnings/hints.pl, and some that only a relay has. "make check" follows a few of the former,
+# The cases are those of warnings/hints.pl, and some that only a relay has. The short tier follows a few of the former,
 # and "make check-all" all of them. relay_restored.pl has the hints of states.
 use strict;
 use warnings;
@@ -45,7 +45,7 @@ CREATE TABLE %t_2 PARTITION OF %t DEFAULT;
 INSERT INTO %t VALUES (1), (2)
 SQL
 
-# How the cases of HintCases.pm differ on such a relay. "short": the case is part of "make check".
+# How the cases of HintCases.pm differ on such a relay. "short": the case is part of the short tier.
 my %differences = (
 	rewritten          => { kind => 'skipped', short => 1 },
 	unlogged           => { provoke => "$unlog; DELETE FROM %t_1", short => 1 },

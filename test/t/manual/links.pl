@@ -76,6 +76,7 @@ is_deeply(
 	[ sort 'README', read_file('test/README') =~ /^  ([\w.]+)  /mg ],
 	[ sort map { s{^test/}{}r } glob 'test/*' ],
 	'test/README explains each entry of test');
-is(join(' ', grep { !-e "test/t/$_" } read_file('test/long') =~ /^([^#\s]+)$/mg), '', 'the files of test/long exist');
+is(join(' ', grep { !-e "test/t/$_" } map { read_file("test/$_") =~ /^([^#\s]+)$/mg } qw(quick main long)), '',
+	'the lists of test name only files that exist');
 
 done_testing();

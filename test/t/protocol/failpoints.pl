@@ -1,5 +1,5 @@
 # Exactly once, at whatever step the worker fails. Runs every fail-point that the library lists with an error, with the
-# end of the process, and with SIGKILL, which crashes the whole server. "make check" takes one of the three for each.
+# end of the process, and with SIGKILL, which crashes the whole server. The short tier takes one of the three for each.
 use strict;
 use warnings;
 

@@ -35,7 +35,7 @@ subtest 'a start that is crashed between any two of its steps, with Kafka down t
 	wait_for_state($start, 's', 'running');
 	is(query($start, 'SELECT count(*) FROM pg_replication_slots'), 1, 'one slot after a first start that crashed');
 
-	# failpoints.pl reaches each of the fail-points, so "make check" takes one for each action.
+	# failpoints.pl reaches each of the fail-points, so the short tier takes one for each action.
 	my @rounds = shuffle map { my $point = $_; map { [ $point, $_ ] } qw(error exit kill hang) } @points;
 	my %taken;
 	foreach my $round (grep { is_check_all() || !$taken{ $_->[1] }++ } @rounds)

@@ -2,7 +2,7 @@
 # and the statements of its hint run as they stand. Then the pipeline must run, without a warning, and verify() must
 # find each table equal for which it has a verdict.
 #
-# A topic is either compacted, or has lost its records before the case begins. "make check" gives each case one of
+# A topic is either compacted, or has lost its records before the case begins. The short tier gives each case one of
 # these. "make check-all" gives it both, and takes the other ways that the manual offers too.
 use strict;
 use warnings;
@@ -32,7 +32,7 @@ my ($pipeline, %in);    # the pipeline in work, and its database
 
 sub run { return query($node, $_[0], %in); }
 
-# Queries are cheapest in the database postgres, but only "make check" has no table twice.
+# Queries are cheapest in the database postgres, but only the short tier has no table twice.
 sub begin_database
 {
 	($pipeline, my $options) = @_;
