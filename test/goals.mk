@@ -229,7 +229,7 @@ bench-short:
 
 peers:
 	@test/install peers && test/bench/run peers peers_latency peers_pgbench relay relay_stream && \
-		test/bench/run --rounds 1 relay_copy relay_unstored relay_tables relay_keyless relay_partitions
+		test/bench/run --rounds 1 relay_copy relay_unstored relay_reads relay_tables relay_keyless relay_partitions
 
 figures:
 	@test/bench/publish

@@ -6,7 +6,7 @@ import os
 import time
 
 from pipelines import create_pipeline, create_server
-from servers import script, servers, sql, wait_until
+from servers import output, script, servers, sql, wait_until
 from workload import read_halves
 
 RELAY, BARE = "a relay, until Kafka has the records", "a bare subscription"
@@ -46,16 +46,19 @@ def source(name):
 
 
 @functools.cache
-def start_server():
-    port = servers.start_postgres("relay", "relay")[1]
+def start_server(release=""):
+    """Starts the second server, or a further one with the binaries of a release."""
+    if release:
+        output("cp", "-r", output("test/releases", "stage", release), f"{servers.dir}/stage{release}")
+    port = servers.start_postgres("relay" + release, "relay" + release, "stage" + release)[1]
     sql(f"\\connect 'port={port} dbname=postgres'", "ALTER SYSTEM SET wal_retrieve_retry_interval = '100ms'",
         "SELECT pg_reload_conf()")
     return port
 
 
 class Receiver:
-    def __init__(self):
-        self.port = start_server()
+    def __init__(self, release=""):
+        self.port = start_server(release)
 
     @contextlib.contextmanager
     def connected(self, name):
