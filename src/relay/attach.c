@@ -140,16 +140,14 @@ detach_copies(const TkRelay *relay)
 	tk_relay_commit();
 }
 
-/* Each table has a transaction of its own, so that no DDL waits for long.  The slot's creation flushes them. */
+/* The slot's creation flushes these transactions. */
 static void
 publish_tables(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	tables = tk_ask_source(source, relay, "SET synchronous_commit = off; SELECT id FROM " WANTED_TABLES
-									   " WHERE kafka_relay_NAME.is_misplaced(id)", TK_NO_ARGS);
+	TkTextRows	tables = tk_ask_source(source, relay, "SET synchronous_commit = off; SELECT 'table', id FROM "
+									   WANTED_TABLES " WHERE kafka_relay_NAME.is_misplaced(id)", TK_NO_ARGS);
 
-	for (int i = 0; i < tables.nrows; i++)
-		(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.repeat('table', $1)",
-							 TK_ARGS(tk_text_at(tables, i, 0)));
+	tk_ask_for_descriptions(source, relay, tables);
 }
 
 /* In another cluster or database the OIDs and the numbers of columns are others, so only names tell. */

@@ -66,6 +66,9 @@
 	"-- administrator.  It creates the schema %s and event triggers.  The relay adds publications and a slot.\n" \
 	"BEGIN;\nSET LOCAL kafka_relay.settings = %s;\n\n%s"
 
+/* So many requests for descriptions share a round trip. */
+#define DESCRIPTIONS_MAX 50
+
 /* The Makefile turns each line of at_source/ into a string. */
 static const char *const script[] = {
 #include "relay/source.inc"
@@ -110,6 +113,22 @@ tk_ask_source(TkSource *source, const TkRelay *relay, const char *sql, int nargs
 				(errcode(ERRCODE_UNDEFINED_SCHEMA),
 				 errmsg("the source has no schema \"%s\"", relay->prefix)));
 	return tk_source_query(source, tk_fill_in_prefix(relay, sql), nargs, args);
+}
+
+void
+tk_ask_for_descriptions(TkSource *source, const TkRelay *relay, TkTextRows objects)
+{
+	StringInfo	sql = makeStringInfo();
+
+	for (int i = 0; i < objects.nrows; i++)
+	{
+		appendStringInfo(sql, "BEGIN; SELECT kafka_relay_NAME.repeat(%s, %s); COMMIT; ",
+						 quote_literal_cstr(tk_text_at(objects, i, 0)), quote_literal_cstr(tk_text_at(objects, i, 1)));
+		if ((i + 1) % DESCRIPTIONS_MAX != 0 && i + 1 < objects.nrows)
+			continue;
+		(void) tk_ask_source(source, relay, sql->data, TK_NO_ARGS);
+		resetStringInfo(sql);
+	}
 }
 
 char *

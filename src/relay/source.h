@@ -42,6 +42,12 @@ extern char *tk_fill_in_prefix(const TkRelay *relay, const char *sql);
 extern TkTextRows tk_ask_source(TkSource *source, const TkRelay *relay, const char *sql, int nargs,
 								const char *const *args);
 
+/*
+ * Has the source publish and describe these objects, each given by its kind and its OID.  Each gets a transaction of its
+ * own, so that no DDL waits for long.
+ */
+extern void tk_ask_for_descriptions(TkSource *source, const TkRelay *relay, TkTextRows objects);
+
 /* Returns the names (char *) of the relay's publications at the source. */
 extern List *tk_list_source_publications(const TkRelay *relay);
 

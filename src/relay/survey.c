@@ -124,9 +124,7 @@ static void
 ask_for_descriptions(const TkRelay *relay, TkTextRows objects)
 {
 	tk_relay_commit();
-	for (int i = 0; i < objects.nrows; i++)
-		(void) tk_ask_source(tk_control, relay, "SELECT kafka_relay_NAME.repeat($1, $2)",
-							 TK_ARGS(tk_text_at(objects, i, 0), tk_text_at(objects, i, 1)));
+	tk_ask_for_descriptions(tk_control, relay, objects);
 }
 
 static void

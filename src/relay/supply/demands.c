@@ -321,7 +321,7 @@ begin_supply(Turn *turn, Supply * supply)
 
 /*
  * Keys and ranges each get a part of the turn, so that neither can starve the other.  A plan that its turn doesn't use is
- * wasted, so a group has at most twice as many tables as the last turn has read.
+ * wasted, so a group has about as many tables as the last turn has read.
  */
 static void
 serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
@@ -331,7 +331,7 @@ serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
 										 TK_ARGS(psprintf("%d", pipeline->pipeline_id), by_keys ? "true" : "false"));
 	XLogRecPtr	covered = pg_atomic_read_u64(&pipeline->entry->covered_lsn);
 	int64		deadline = tk_deadline_in(by_keys ? TK_STEP_MS : SMALL_TABLES_MS);
-	int			most = by_keys ? 1 : Min(Max(2 * last_reads, 2), PLANS_MAX);
+	int			most = by_keys ? 1 : Min(last_reads + 2, PLANS_MAX);
 	List	   *supplies = NIL;
 	Size		bytes = 0;
 	int			row = 0;
