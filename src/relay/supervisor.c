@@ -207,6 +207,7 @@ follow_source(void)
 	for (;;)
 	{
 		TkRelayState state;
+		long		pause_ms;
 
 		tk_keep_watch();
 		(void) tk_read_relay_state(&state);
@@ -215,9 +216,9 @@ follow_source(void)
 			look_us = Min(look_us, tk_deadline_in(SETTLE_MS));
 		seen.messages = state.messages;
 		seen.relies_on_disk = state.relies_on_disk;
-		if (tk_now_us() < look_us)
+		if (tk_now_us() < look_us && (pause_ms = tk_limit_pause(tk_ms_until(look_us) + 1)) > 0)
 		{
-			tk_relay_nap(Min(TK_TICK_MS, tk_ms_until(look_us) + 1));
+			tk_relay_nap(Min(TK_TICK_MS, pause_ms));
 			continue;
 		}
 		TK_SET_RELAY_STATE(has_demand, false);

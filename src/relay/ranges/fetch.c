@@ -12,8 +12,6 @@
 #include "access/tableam.h"
 #include "access/xlog.h"
 #include "executor/spi.h"
-#include "mb/pg_wchar.h"
-#include "nodes/makefuncs.h"
 #include "nodes/value.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -157,7 +155,7 @@ prepare_columns(Fetch *fetch, const List *names)
 		column->attribute = TupleDescAttr(descriptor, SPI_fnumber(descriptor, strVal(lfirst(lc))) - 1);
 		getTypeInputInfo(column->attribute->atttypid, &function, &column->parameter);
 		fmgr_info(function, &column->input);
-		for (int i = 0; fetch->ranges != NULL && i < fetch->ranges->nkeys; i++)
+		for (int i = 0; i < fetch->ranges->nkeys; i++)
 		{
 			if (fetch->ranges->key[i] == column->attribute->attnum)
 				fetch->key_fields[i] = foreach_current_index(lc);
@@ -248,38 +246,4 @@ tk_store_fetched_rows(Oid copy, List *columns, bool by_keys, bool may_skip, copy
 		fetched.keys = psprintf("%s}", keys->data);
 	}
 	return fetched;
-}
-
-char *
-tk_parse_fetched_rows(Relation copy, List *columns, copy_data_source_cb read, TkTakeRow take, void *arg)
-{
-	Fetch		fetch = {.copy = copy};
-	DefElem    *encoding = makeDefElem("encoding", (Node *) makeString(pstrdup(GetDatabaseEncodingName())), -1);
-	CopyFromState input = BeginCopyFrom(NULL, copy, NULL, NULL, false, read, columns, list_make1(encoding));
-	TupleTableSlot *slot = MakeSingleTupleTableSlot(RelationGetDescr(copy), &TTSOpsVirtual);
-	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "relay row", ALLOCSET_DEFAULT_SIZES);
-	StringInfo	place = makeStringInfo();
-	char	  **fields;
-	int			nfields;
-
-	prepare_columns(&fetch, columns);
-	while (NextCopyFromRawFields(input, &fields, &nfields))
-	{
-		MemoryContext caller = MemoryContextSwitchTo(context);
-
-		if (nfields < list_length(columns))
-			elog(ERROR, "the source has sent a row that doesn't fit its table");
-		resetStringInfo(place);
-		if (nfields > list_length(columns) && fields[list_length(columns)] != NULL)
-			appendStringInfoString(place, fields[list_length(columns)]);
-		fill_slot(&fetch, slot, fields, NULL, list_length(columns));
-		if (memchr(slot->tts_isnull, false, slot->tts_tupleDescriptor->natts) != NULL)
-			take(ExecCopySlotHeapTuple(slot), arg);
-		MemoryContextSwitchTo(caller);
-		MemoryContextReset(context);
-	}
-	MemoryContextDelete(context);
-	ExecDropSingleTupleTableSlot(slot);
-	EndCopyFrom(input);
-	return place->len > 0 ? place->data : NULL;
 }

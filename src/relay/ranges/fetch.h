@@ -24,13 +24,4 @@ typedef struct TkFetched
  */
 extern TkFetched tk_store_fetched_rows(Oid copy, List *columns, bool by_keys, bool may_skip, copy_data_source_cb read);
 
-/* The row and the current memory context last only for the call. */
-typedef void (*TkTakeRow) (HeapTuple row, void *arg);
-
-/*
- * Reads the same, but stores nothing.  A key that was asked for in vain gives no row.  Returns the first field after the
- * last row's columns, which in a read by blocks is that row's place.  NULL: there is none.
- */
-extern char *tk_parse_fetched_rows(Relation copy, List *columns, copy_data_source_cb read, TkTakeRow take, void *arg);
-
 #endif							/* TK_RELAY_RANGES_FETCH_H */

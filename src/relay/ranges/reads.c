@@ -12,6 +12,7 @@
 #include "relay/copy_rows.h"
 #include "relay/entry.h"
 #include "relay/ranges/applied.h"
+#include "relay/ranges/fetch.h"
 #include "relay/ranges/reads.h"
 #include "relay/source.h"
 #include "relay/watch.h"
@@ -41,10 +42,12 @@
 	"SET LOCAL idle_in_transaction_session_timeout = '10s'; SET LOCAL enable_seqscan = off; " \
 	"SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL work_mem = '32MB'; " \
 	"SET LOCAL enable_tidscan = on; SET LOCAL enable_indexscan = on; LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; " \
-	"SELECT b.snapshot, b.digests, b.call, b.rest, q -> 'until' @> 'null', " \
+	"SELECT b.snapshot, b.digests, b.call, b.rest, q -> 'until' @> 'null', q ? 'blocks', " \
+	"array_to_string(ARRAY(SELECT atttypid FROM pg_attribute WHERE attrelid = relid AND attnum > 0 " \
+	"AND NOT attisdropped AND attgenerated = '' ORDER BY attnum), ' '), " \
 	"set_config('statement_timeout', CASE q ->> 'limit' WHEN '1' THEN '0' ELSE '750' END, true), " \
 	SET_REQUEST("q", "%s") " " \
-	"FROM (VALUES (%s::jsonb)) v (q), %s.begin_read(%s, %s::jsonb ->> 'reader', q) b"
+	"FROM (VALUES (%s::jsonb, %s::oid)) v (q, relid), %s.begin_read(relid, %s::jsonb ->> 'reader', q) b"
 
 #define HAS_DIGESTS \
 	"SELECT jsonb_object_agg(concat(d ->> 'is', d ->> 'oid'), d -> 'digest') = $2 " \
@@ -53,7 +56,7 @@
 /* The columns of BEGIN_READ */
 enum
 {
-	SNAPSHOT, DIGESTS, CALL, REST_OF_CALL, LACKS_BOUNDS
+	SNAPSHOT, DIGESTS, CALL, REST_OF_CALL, LACKS_BOUNDS, BY_BLOCKS, TYPES
 };
 
 /* Until the stream has passed a fetch, the copy may be ahead of any transaction. */
@@ -104,7 +107,7 @@ begin_read(TkRead *read, int applied)
 	psprintf("SET TRANSACTION SNAPSHOT %s;", quote_literal_cstr(read->meeting));
 	const char *sql = psprintf(BEGIN_READ, import, read->doubt->name,
 							   read->asked != NULL ? quote_literal_cstr(read->asked) : "NULL",
-							   quote_literal_cstr(request), read->doubt->relay->prefix, read->doubt->source_oid,
+							   quote_literal_cstr(request), read->doubt->source_oid, read->doubt->relay->prefix,
 							   quote_literal_cstr(read->plan));
 
 	for (;;)
@@ -139,6 +142,17 @@ make_query(TkTextRows begun)
 {
 	return psprintf("SELECT r.* FROM %scurrent_setting(" REQUEST ")::jsonb%s", tk_text_at(begun, 0, CALL),
 					tk_text_at(begun, 0, REST_OF_CALL));
+}
+
+/* Begins to receive rows that won't be stored. */
+static void
+begin_binary_copy(TkRead *read, TkTextRows begun)
+{
+	read->types = NIL;
+	for (char *next = (char *) tk_text_at(begun, 0, TYPES); *next != '\0';)
+		read->types = lappend_oid(read->types, (Oid) strtoul(next, &next, 10));
+	tk_begin_source_copy(read->source, psprintf("%s; ROLLBACK", tk_compose_binary_copy(make_query(begun), read->types,
+																					   tk_bool_at(begun, 0, BY_BLOCKS))));
 }
 
 List *
@@ -210,9 +224,9 @@ tk_read_rows(TkRead *read, Relation copy, int applied, TkTakeRow take, void *arg
 	int64		begun_us = tk_now_us();
 
 	fetching = read;
-	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(begun)));
+	begin_binary_copy(read, begun);
 	PushActiveSnapshot(GetTransactionSnapshot());
-	read->place = tk_parse_fetched_rows(copy, columns, read_text, take, arg);
+	read->place = tk_parse_binary_rows(copy, columns, read->types, read_text, take, arg);
 	PopActiveSnapshot();
 	tk_count_read_bytes(read->bytes, begun_us);
 	read->took_ms += (tk_now_us() - begun_us) / 1000;
@@ -228,7 +242,7 @@ tk_receive_rows(TkRead *read)
 	int			len;
 
 	tk_forget_applied(read->seen);
-	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(begun)));
+	begin_binary_copy(read, begun);
 	while ((len = tk_read_source_copy(read->source, buffer, sizeof(buffer))) > 0)
 		appendBinaryStringInfo(text, buffer, len);
 	read->bytes = text->len;
@@ -251,7 +265,7 @@ void
 tk_parse_received_rows(TkRead *read, Relation copy, StringInfo text, TkTakeRow take, void *arg)
 {
 	received = text;
-	read->place = tk_parse_fetched_rows(copy, tk_list_fitting_columns(read), read_received, take, arg);
+	read->place = tk_parse_binary_rows(copy, tk_list_fitting_columns(read), read->types, read_received, take, arg);
 }
 
 void

@@ -9,7 +9,7 @@
 
 #include "relay/connection.h"
 #include "relay/doubts.h"
-#include "relay/ranges/fetch.h"
+#include "relay/ranges/binary_rows.h"
 
 typedef struct TkRead
 {
@@ -27,6 +27,7 @@ typedef struct TkRead
 	/* What the source has answered */
 	Datum		seen;			/* its snapshot; 0: none yet */
 	const char *digests;
+	List	   *types;			/* of the table's columns, as OIDs */
 	const char *keys;
 	const char *hashes;
 	const char *place;			/* of the last row, in a read by blocks */

@@ -45,7 +45,7 @@
 /* Each new connection creates a function at the source, so one stays for this time after the last read. */
 #define LINGER_MS TK_PAUSE(30000)
 
-#define BEHIND_MS 10
+#define BEHIND_MS 5
 
 /* The snapshots of small tables share a turn for this time, and at most so many share the round trip for their plans. */
 #define SMALL_TABLES_MS 1000
@@ -79,6 +79,10 @@ typedef struct PlanGroup
 
 /* Where the WAL ended after the latest turns with ranges, the oldest first */
 static XLogRecPtr turn_ends[TURNS_AHEAD];
+
+/* A pipeline that gets no rows until it has covered a position */
+static pg_atomic_uint64 *awaited_pipeline = NULL;
+static XLogRecPtr awaited_lsn;
 
 void
 tk_announce_demand(void)
@@ -329,7 +333,7 @@ serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
 	static int	last_reads = 0;
 	TkTextRows	demands = tk_relay_query("SELECT * FROM kafka.relay_list_demands($1::integer, $2::boolean)",
 										 TK_ARGS(psprintf("%d", pipeline->pipeline_id), by_keys ? "true" : "false"));
-	XLogRecPtr	covered = pg_atomic_read_u64(&pipeline->entry->covered_lsn);
+	XLogRecPtr	needed = Max(Max(tk_wal_end(), LAG_MAX) - LAG_MAX, by_keys ? InvalidXLogRecPtr : turn_ends[0]);
 	int64		deadline = tk_deadline_in(by_keys ? TK_STEP_MS : SMALL_TABLES_MS);
 	int			most = by_keys ? 1 : Min(last_reads + 2, PLANS_MAX);
 	List	   *supplies = NIL;
@@ -339,9 +343,10 @@ serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
 	if (demands.nrows == 0)
 		return;
 	shorten_pause(turn, TK_TICK_MS);
-	if (covered + LAG_MAX < tk_wal_end() || (!by_keys && covered < turn_ends[0]))
+	if (pg_atomic_read_u64(&pipeline->entry->covered_lsn) < needed)
 	{
-		shorten_pause(turn, BEHIND_MS);
+		awaited_pipeline = &pipeline->entry->covered_lsn;
+		awaited_lsn = needed;
 		return;
 	}
 	for (int reads = 1;; reads++)
@@ -410,6 +415,17 @@ tidy_up(bool is_idle)
 	tk_relay_commit();
 }
 
+long
+tk_limit_pause(long ms)
+{
+	if (awaited_pipeline == NULL)
+		return ms;
+	if (pg_atomic_read_u64(awaited_pipeline) < awaited_lsn)
+		return Min(ms, BEHIND_MS);
+	awaited_pipeline = NULL;
+	return 0;
+}
+
 /* A pipeline or a table may keep a demand waiting for hours, so the pause grows with the time since the last read. */
 long
 tk_supply_rows(const TkRelay *relay)
@@ -421,6 +437,7 @@ tk_supply_rows(const TkRelay *relay)
 	int64		idle_ms;
 	ListCell   *lc;
 
+	awaited_pipeline = NULL;
 	if (!has_tables && tk_is_wiped("relay_supply") && tk_is_wiped("relay_wanted"))
 		return -1;
 	if (pipelines != NIL && tk_await_read_rate() > 0)
@@ -439,6 +456,7 @@ tk_supply_rows(const TkRelay *relay)
 		read_us = tk_now_us();
 	}
 	idle_ms = (tk_now_us() - read_us) / 1000;
+	awaited_pipeline = idle_ms < TK_HEARTBEAT_MS ? awaited_pipeline : NULL;
 	tidy_up(idle_ms >= LINGER_MS);
 	if (turn.pause_ms < 0)
 		return idle_ms < LINGER_MS ? TK_HEARTBEAT_MS : -1;
