@@ -43,8 +43,8 @@ extern TkTextRows tk_ask_source(TkSource *source, const TkRelay *relay, const ch
 								const char *const *args);
 
 /*
- * Has the source publish and describe these objects, each given by its kind and its OID.  Each gets a transaction of its
- * own, so that no DDL waits for long.
+ * Has the source publish and describe these objects, each given by its kind and its OID.  Each gets a transaction of
+ * its own, so that no DDL waits for long.
  */
 extern void tk_ask_for_descriptions(TkSource *source, const TkRelay *relay, TkTextRows objects);
 

@@ -70,7 +70,7 @@ def send_all(receiver: Receiver, name: str, **options: Any) -> None:
 
 
 def count_records(topic: str, text: str = "") -> int:
-    printed = output("kcat", "-q", "-b", os.environ["BROKER"], "-C", "-e", "-t", topic, "-f", "%s\n" if text else "%k\n")
+    printed = output("kcat", "-qCe", "-b", os.environ["BROKER"], "-t", topic, "-f", "%s\n" if text else "%k\n")
     return sum(text in line for line in printed.splitlines())
 
 
@@ -115,7 +115,7 @@ def measure_backfill(receiver: Receiver, name: str, _rows: int) -> Run:
     with relayed(receiver, name):
         send_all(receiver, name, snapshot="none", topic_config={"cleanup.policy": "compact"})
         sql("UPDATE docs SET n = n + 1")
-        wait_until("the backfill's values come", lambda: count_records(f"{name}.public.docs", "xxxx"), pause=0.5)
+        wait_until("the values are wanted", lambda: receiver.sql("relay", "TABLE kafka.relay_wanted LIMIT 1"))
         sql("UPDATE users SET n = n + 1")
         seconds = timed(wait_until, "the value has come", lambda: count_records(f"{name}.public.users", "xxxx"))
     receiver.sql("postgres", "ALTER SYSTEM RESET transactional_kafka.max_read_rate", "SELECT pg_reload_conf()")
@@ -171,6 +171,6 @@ def measure(settings: Any, results: Results) -> None:
     with source("relay_reads"):
         script(DOCUMENTS, name="docs", rows=BACKFILL_ROWS)
         script(DOCUMENTS, name="users", rows=1)
-        compare("backfill", f"A TOASTed value after an UPDATE of {BACKFILL_ROWS:,} others, with a max_read_rate of 2 MB",
+        compare("backfill", f"A TOASTed value after an UPDATE of {BACKFILL_ROWS:,} others, with max_read_rate = 2MB",
                 measure_backfill, BACKFILL_ROWS)
     add_goals(results, rounds)

@@ -443,8 +443,8 @@ BEGIN
 		LIMIT 1);
 END $$;
 
--- Returns the "size" of a table with its TOASTed values, whether it has any, and whether its rows are known to lie in the
--- order of the key.  The result is empty while another transaction has locked the table.
+-- Returns the "size" of a table with its TOASTed values, whether it has any, and whether its rows are known to lie in
+-- the order of the key.  The result is empty while another transaction has locked the table.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_layout(relid oid, key jsonb) RETURNS jsonb
 LANGUAGE plpgsql SET lock_timeout = '1ms' AS $$
 BEGIN
@@ -466,7 +466,7 @@ END $$;
 -- Only a key with a collation has "index_files".  If a read has found an index unsound, the relay adds these files to
 -- the preferred key, and gets "unsound" until REINDEX has replaced them.
 --
--- Only a table whose UPDATEs are published has "file", because only then the stream shows each row that leaves its block.
+-- Only a table whose UPDATEs are published has "file", because only then the stream shows each row that moves.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.plan_read(relid oid, preferred jsonb, published xid8, forgotten xid8)
 RETURNS jsonb LANGUAGE plpgsql AS $$
 DECLARE

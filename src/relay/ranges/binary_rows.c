@@ -47,7 +47,7 @@ comes_in_binary(Oid type)
 		type == TIMESTAMPTZOID || type == UUIDOID || type == BYTEAOID;
 }
 
-/* concat() calls a type's output function, whereas a cast to text may call another.  A string's binary form is its text. */
+/* concat() calls a type's output function, which a cast to text may not.  A string's binary form is its text. */
 char *
 tk_compose_binary_copy(const char *query, const List *types, bool has_place)
 {
@@ -62,7 +62,7 @@ tk_compose_binary_copy(const char *query, const List *types, bool has_place)
 		bool		stays = comes_in_binary(type) || type == TEXTOID || type == VARCHAROID || type == BPCHAROID;
 
 		appendStringInfo(names, ", %s", name);
-		appendStringInfo(terms, ", %s", stays ? name : psprintf("CASE num_nulls(%s) WHEN 0 THEN concat(%s) END", name, name));
+		appendStringInfo(terms, stays ? ", %1$s" : ", CASE num_nulls(%1$s) WHEN 0 THEN concat(%1$s) END", name);
 	}
 	return psprintf("COPY (SELECT %s%s FROM (%s) r (%s)) TO STDOUT (FORMAT binary)", terms->data + 2,
 					has_place ? ", place" : "", query, names->data + 2);
@@ -86,7 +86,8 @@ prepare_columns(Relation copy, const List *names, const List *types)
 		if (column->is_binary && column->attribute->atttypid != list_nth_oid(types, i))
 			ereport(ERROR,
 					(errcode(ERRCODE_DATATYPE_MISMATCH),
-					 errmsg("column \"%s\" of the copy has another type than at the source", strVal(list_nth(names, i)))));
+					 errmsg("column \"%s\" of the copy has another type than at the source",
+							NameStr(column->attribute->attname))));
 		if (column->is_binary)
 			getTypeBinaryInputInfo(column->attribute->atttypid, &function, &column->parameter);
 		else

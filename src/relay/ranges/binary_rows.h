@@ -13,8 +13,8 @@
 typedef void (*TkTakeRow) (HeapTuple row, void *arg);
 
 /*
- * Returns a statement that copies the result of a read's query.  types: those of the table's columns at the source, as a
- * List of OIDs.  has_place: the query reads by blocks.
+ * Returns a statement that copies the result of a read's query.  types: those of the table's columns at the source,
+ * as a List of OIDs.  has_place: the query reads by blocks.
  */
 extern char *tk_compose_binary_copy(const char *query, const List *types, bool has_place);
 

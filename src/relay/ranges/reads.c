@@ -148,11 +148,13 @@ make_query(TkTextRows begun)
 static void
 begin_binary_copy(TkRead *read, TkTextRows begun)
 {
+	const char *copy;
+
 	read->types = NIL;
 	for (char *next = (char *) tk_text_at(begun, 0, TYPES); *next != '\0';)
 		read->types = lappend_oid(read->types, (Oid) strtoul(next, &next, 10));
-	tk_begin_source_copy(read->source, psprintf("%s; ROLLBACK", tk_compose_binary_copy(make_query(begun), read->types,
-																					   tk_bool_at(begun, 0, BY_BLOCKS))));
+	copy = tk_compose_binary_copy(make_query(begun), read->types, tk_bool_at(begun, 0, BY_BLOCKS));
+	tk_begin_source_copy(read->source, psprintf("%s; ROLLBACK", copy));
 }
 
 List *

@@ -47,7 +47,7 @@
 
 #define BEHIND_MS 5
 
-/* The snapshots of small tables share a turn for this time, and at most so many share the round trip for their plans. */
+/* The snapshots of small tables share a turn for this time, and so many share the round trip for their plans. */
 #define SMALL_TABLES_MS 1000
 #define PLANS_MAX 32
 
@@ -60,7 +60,7 @@ typedef struct Supply
 	TkTextRows	plans;			/* without rows: the read asks for its own plan */
 	int			place;			/* in these */
 	TkHeldRows	held;
-}			Supply;
+} Supply;
 
 typedef struct Turn
 {
@@ -92,7 +92,7 @@ tk_announce_demand(void)
 
 /* Returns the tables (TkSentTable) to whose topics the pipeline sends the rows.  Needs a privileged section. */
 static List *
-list_sent_tables(const Supply * supply)
+list_sent_tables(const Supply *supply)
 {
 	Oid			relid = supply->read.doubt->table.copy;
 	List	   *tables = NIL;
@@ -110,7 +110,7 @@ list_sent_tables(const Supply * supply)
 
 /* Returns what kafka.relay_choose_blocks() must know of the pipeline, as JSON. */
 static const char *
-describe_sending(const Supply * supply)
+describe_sending(const Supply *supply)
 {
 	bool		is_outbox = false;
 	bool		lacks_updates = false;
@@ -130,7 +130,7 @@ describe_sending(const Supply * supply)
 }
 
 static void
-warn_of_refusal(const Supply * supply, const char *why, const char *hint)
+warn_of_refusal(const Supply *supply, const char *why, const char *hint)
 {
 	Oid			relid = supply->read.doubt->table.copy;
 	bool		by_keys = supply->head.snapshot == 0;
@@ -188,7 +188,7 @@ hold_rows(void *arg)
 
 /* Has a row that was asked for by its key been missing in the read, or left that key since? */
 static bool
-lacks_wanted_row(const Supply * supply)
+lacks_wanted_row(const Supply *supply)
 {
 	if (supply->read.asked == NULL)
 		return false;
@@ -221,7 +221,7 @@ pass_rows(void *arg)
 static bool
 postpone_supply(void *arg)
 {
-	const		Supply *supply = (const Supply *) arg;
+	const Supply *supply = (const Supply *) arg;
 	const TkRead *read = &supply->read;
 	int			code = read->doubt->error->sqlerrcode;
 
@@ -312,7 +312,7 @@ take_demands(const Turn *turn, int32 pipeline_id, TkTextRows demands, int *row, 
 
 /* Makes the read.  Returns the bytes that it holds. */
 static Size
-begin_supply(Turn *turn, Supply * supply)
+begin_supply(Turn *turn, Supply *supply)
 {
 	supply->read.source = tk_open_reader(turn->relay);
 	turn->supplies = lappend(turn->supplies, supply);
@@ -324,8 +324,8 @@ begin_supply(Turn *turn, Supply * supply)
 }
 
 /*
- * Keys and ranges each get a part of the turn, so that neither can starve the other.  A plan that its turn doesn't use is
- * wasted, so a group has about as many tables as the last turn has read.
+ * Keys and ranges each get a part of the turn, so that neither can starve the other.  A plan that its turn doesn't use
+ * is wasted, so a group has about as many tables as the last turn has read.
  */
 static void
 serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
@@ -365,7 +365,7 @@ serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
 
 /* The commit is flushed, because a session that sees the wanted keys gone waits only for flushed WAL. */
 static void
-conclude_supply(Supply * supply, bool has_passed)
+conclude_supply(Supply *supply, bool has_passed)
 {
 	TkRead	   *read = &supply->read;
 

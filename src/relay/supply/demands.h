@@ -16,8 +16,8 @@ extern long tk_supply_rows(const TkRelay *relay);
 extern void tk_announce_demand(void);
 
 /*
- * Returns how much of a pause may pass before the next call.  0: a pipeline that was behind can take rows again.  Unlike
- * a turn, this runs no query.
+ * Returns how much of a pause may pass before the next call.  0: a pipeline that was behind can take rows again.
+ * Unlike a turn, this runs no query.
  */
 extern long tk_limit_pause(long ms);
 
