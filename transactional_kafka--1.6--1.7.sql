@@ -33,6 +33,10 @@ COMMENT ON PROCEDURE kafka.resync_relay(name, boolean) IS
 -- What is known of a table that is to be compared: a TkTrust of src/verify/silent.h
 ALTER TABLE kafka.relay_comparison ADD trust integer;
 
+-- For "store": "auto" (src/relay/receiver/automatic.sql)
+ALTER TABLE kafka.relay_table ADD is_automatic boolean NOT NULL DEFAULT false,
+	ADD is_too_large boolean NOT NULL DEFAULT false, ADD source_bytes bigint;
+
 -- A backlog of wanted rows shows too.  A few rows are always on their way, and don't count.
 CREATE OR REPLACE VIEW kafka.relay_progress WITH (security_barrier) AS
 SELECT l.name AS relay, t."table",
@@ -73,6 +77,8 @@ DROP FUNCTION kafka.relay_compare_options(jsonb, jsonb);
 
 DROP FUNCTION kafka.relay_list_first_warnings(kafka.pipeline, text);
 
+DROP FUNCTION kafka.relay_stores_new_table(jsonb);
+
 CREATE OR REPLACE FUNCTION kafka.relay_adopt(notes jsonb, shapes jsonb, confirmed pg_lsn, described pg_lsn, history text,
 	timelines text)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -105,6 +111,35 @@ BEGIN
 	PERFORM kafka.relay_adopt_copies(shapes);
 END $$;
 COMMENT ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) IS 'internal: begins an adoption';
+
+CREATE OR REPLACE FUNCTION kafka.relay_adopt_copies(shapes jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	copy regclass;
+BEGIN
+	UPDATE kafka.relay_table SET is_stored = true, keeps_rows = true
+	WHERE is_automatic AND source_oid IN (
+		SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE is_current AND note ? 'old_rows');
+	UPDATE kafka.relay_table
+	SET adopted_shape = shapes -> source_oid::text, is_supplied = true, is_switching = is_stored, is_empty = false,
+		has_unseen_rows = true;
+	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"new": true}'
+	WHERE source_oid NOT IN (SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE note ->> 'is' = 'copy');
+	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"replaced": false}'
+	WHERE adopted_shape -> 'replaced' = 'true' AND (source_oid, (description -> 'last_column')::integer) IN (
+		SELECT (note ->> 'oid')::oid, min((note -> 'last_column')::integer) FROM kafka.relay_lost_note GROUP BY 1);
+	FOR copy IN
+		SELECT DISTINCT "table" FROM kafka.relay_table JOIN kafka.relay_lost_note ON source_oid = (note ->> 'oid')::oid
+		WHERE is_stored AND is_current AND note ? 'old_rows'
+	LOOP
+		EXECUTE format('ALTER TABLE %s REPLICA IDENTITY FULL', copy);
+	END LOOP;
+	UPDATE kafka.relay_table
+	SET filled = true, doubt = 'the relay has replaced a lost one', doubt_kind = 'refill', had_wrong_rows = false,
+		trusted_membership = (description ->> 'membership')::oid
+	WHERE doubt IS NOT NULL AND obstacle IS NULL AND description ? 'membership';
+END $$;
+COMMENT ON FUNCTION kafka.relay_adopt_copies(jsonb) IS 'internal: prepares new copies for an adopted slot';
 
 CREATE OR REPLACE FUNCTION kafka.relay_alter_table(relid regclass, earlier jsonb, received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET kafka_relay.alters_copy = on AS $$
@@ -195,6 +230,17 @@ BEGIN
 	END LOOP;
 END $$;
 COMMENT ON FUNCTION kafka.relay_alter_table(regclass, jsonb, jsonb) IS 'internal: alters a copy';
+
+CREATE FUNCTION kafka.relay_awaits_mode(t kafka.relay_table) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF t.is_automatic AND t.is_stored <> t.keeps_rows AND kafka.relay_may_switch(t) THEN
+		RETURN true;
+	END IF;
+	RETURN kafka.relay_is_unmeasured(t);
+END $$;
+COMMENT ON FUNCTION kafka.relay_awaits_mode(kafka.relay_table) IS 'internal: whether a table waits for its mode';
+REVOKE ALL ON FUNCTION kafka.relay_awaits_mode(kafka.relay_table) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -334,6 +380,20 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_choose_doubt(jsonb, jsonb, boolean, boolean, boolean, boolean, boolean, boolean) IS
 'internal: the doubt that a description raises';
 
+CREATE FUNCTION kafka.relay_choose_first_mode(received jsonb, OUT stores boolean, OUT automatic boolean)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	SELECT is_stored, is_automatic INTO stores, automatic FROM kafka.relay_table
+	WHERE received ? 'bound' AND source_oid = (received #>> '{parents, 0}')::oid;
+	IF NOT FOUND THEN
+		SELECT is_named OR (kafka.relay_is_auto(store) AND NOT kafka.relay_shows_range_key(received)),
+			kafka.relay_is_auto(store) AND NOT is_named
+		INTO stores, automatic FROM kafka.relay, kafka.relay_matches_store(store, received) is_named;
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_first_mode(jsonb) IS 'internal: whether a new copy keeps rows';
+REVOKE ALL ON FUNCTION kafka.relay_choose_first_mode(jsonb) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_choose_step(copy regclass, plan jsonb, most_bytes bigint, OUT step text, OUT request jsonb,
 	OUT keys text[], OUT notes text[])
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
@@ -412,6 +472,55 @@ BEGIN
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_step(regclass, jsonb, bigint) IS 'internal: the next step of a copy by ranges';
+
+CREATE FUNCTION kafka.relay_choose_stored(answer jsonb) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off SET enable_nestloop = off AS $$
+DECLARE
+	most_bytes CONSTANT bigint := pg_size_bytes('100 MB');
+	measured regclass[] := ARRAY(SELECT kafka.relay_note_sizes(answer));
+	tree record;
+	total bigint := 0;
+	is_wanted boolean;
+	is_large boolean;
+	has_changed boolean := false;
+BEGIN
+	FOR tree IN
+		WITH member AS (
+			SELECT t, t.*, coalesce(pg_partition_root(t."table"), t."table") AS root,
+				CASE WHEN t.description ? 'membership' AND t.source_bytes IS NOT NULL THEN NOT t.has_ranges END AS lacks
+			FROM kafka.relay_table t WHERE t.is_automatic
+		), family AS (
+			SELECT root, array_agg(t) AS members, array_agg("table") AS copies, bool_or(is_stored) AS has_stored,
+				bool_and(is_stored) AS are_stored, bool_or(is_too_large) AS was_large,
+				bool_or(kafka.relay_is_unmeasured(t)) AS is_unmeasured,
+				bool_and(source_bytes IS NULL OR "table" = ANY (measured)) AS is_fresh,
+				bool_and(lacks) OR (bool_or(lacks) AND bool_or(is_stored OR (lacks AND NOT filled))) AS lacks_ranges
+			FROM member GROUP BY root HAVING bool_or(is_stored OR lacks))
+		SELECT root, copies, has_stored, are_stored, was_large, is_fresh,
+			CASE WHEN is_unmeasured THEN has_stored ELSE coalesce(lacks_ranges, has_stored) END AS lacks_ranges,
+			EXISTS (SELECT FROM unnest(members) m WHERE m.is_stored AND kafka.relay_needs_old_rows(m)) AS is_needed,
+			(SELECT coalesce(sum(kafka.relay_measure_copy(m)), 0) FROM unnest(members) m) AS bytes
+		FROM family WHERE has_stored OR NOT was_large ORDER BY bytes, root
+	LOOP
+		IF tree.lacks_ranges AND NOT (tree.has_stored OR tree.is_fresh) THEN
+			UPDATE kafka.relay_table SET source_bytes = NULL WHERE "table" = ANY (tree.copies);
+			CONTINUE;
+		END IF;
+		is_large := tree.lacks_ranges AND NOT tree.is_needed AND (tree.was_large OR total + tree.bytes >= most_bytes);
+		is_wanted := tree.is_needed OR (tree.lacks_ranges AND NOT is_large);
+		total := total + CASE WHEN is_wanted AND NOT tree.is_needed THEN tree.bytes ELSE 0 END;
+		CONTINUE WHEN (tree.has_stored, tree.are_stored, tree.was_large) = (is_wanted, is_wanted, is_large);
+		UPDATE kafka.relay_table SET is_stored = is_wanted, is_too_large = is_large WHERE "table" = ANY (tree.copies);
+		IF is_large THEN
+			RAISE LOG 'relay "%" does not store table %, because the tables without ranges would exceed %',
+				(SELECT name FROM kafka.relay), tree.root, pg_size_pretty(most_bytes);
+		END IF;
+		has_changed := true;
+	END LOOP;
+	RETURN has_changed;
+END $$;
+COMMENT ON FUNCTION kafka.relay_choose_stored(jsonb) IS 'internal: chooses the tables that "auto" stores';
+REVOKE ALL ON FUNCTION kafka.relay_choose_stored(jsonb) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_choose_supplied_doubt(known kafka.relay_table, received jsonb, is_late boolean,
 	is_new boolean, has_obstacle boolean, are_both_empty boolean,
@@ -730,6 +839,19 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_end_release(boolean) IS 'internal: lets a released relay go on';
 REVOKE ALL ON FUNCTION kafka.relay_end_release(boolean) FROM PUBLIC;
 
+CREATE OR REPLACE FUNCTION kafka.relay_extend_store(copy regclass) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN store = 'true' THEN store ELSE to_jsonb(concat_ws('|', nullif(store, 'false') #>> '{}', (
+		SELECT string_agg(regexp_replace(concat(description ->> 'schema', '.', description ->> 'name'),
+			$r$[][^.$*+?(){}|\\]$r$, $r$\\\&$r$, 'g'), '|' ORDER BY "table")
+		FROM kafka.relay_table
+		WHERE CASE WHEN is_stored AND NOT is_automatic
+			THEN NOT description ? 'bound' AND NOT kafka.relay_matches_store(store, description)
+			ELSE "table" = coalesce(pg_partition_root(copy), copy) END))) END
+	FROM kafka.relay
+$$;
+COMMENT ON FUNCTION kafka.relay_extend_store(regclass) IS 'internal: the option store with one more table';
+
 CREATE OR REPLACE FUNCTION kafka.relay_finish_heir(id integer, sent pg_lsn, shift bigint) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 DECLARE
@@ -830,6 +952,40 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_relation(jsonb, jsonb) IS 'internal: alters a copy by a Relation message';
 
+CREATE OR REPLACE FUNCTION kafka.relay_follow_root(known kafka.relay_table, received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	mode record := kafka.relay_choose_first_mode(received);
+BEGIN
+	IF (known.is_stored, known.is_automatic) <> (mode.stores, mode.automatic) THEN
+		UPDATE kafka.relay_table t SET is_stored = mode.stores OR (t.is_stored AND kafka.relay_needs_old_rows(t)),
+			is_automatic = mode.automatic, is_too_large = is_too_large AND mode.automatic, source_bytes = NULL
+		WHERE "table" = ANY (ARRAY(SELECT relid FROM pg_partition_tree(known."table")));
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_root(kafka.relay_table, jsonb) IS 'internal: gives a partition its root''s mode';
+
+CREATE OR REPLACE FUNCTION kafka.relay_follow_store() RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t kafka.relay_table;
+	is_first boolean;
+BEGIN
+	FOR t IN SELECT * FROM kafka.relay_table WHERE is_stored <> keeps_rows FOR UPDATE SKIP LOCKED LOOP
+		CONTINUE WHEN NOT kafka.relay_may_switch(t);
+		is_first := t.is_automatic AND t.is_stored AND NOT t.filled AND t.doubt IS NOT NULL AND NOT t.is_switching
+			AND (t.is_empty OR NOT kafka.relay_is_outbox(t."table"));
+		UPDATE kafka.relay_table
+		SET keeps_rows = is_stored, is_supplied = NOT is_first, is_switching = NOT is_first, switched_at = NULL,
+			doubts = doubts + 1,
+			is_empty = CASE WHEN is_supplied THEN is_empty ELSE pg_relation_size("table") = 0 IS TRUE END,
+			has_unseen_rows = is_supplied AND has_unseen_rows, failure = NULL, retry_at = NULL
+		WHERE "table" = t."table";
+		PERFORM kafka.relay_refill(t."table") WHERE t.is_stored AND t.doubt IS NULL;
+		PERFORM kafka.relay_review(t."table") WHERE t.failure IS NOT NULL;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_store() IS 'internal: lets the stream begin or cease to write to copies';
+
 CREATE OR REPLACE FUNCTION kafka.relay_follow_table(received jsonb, is_late boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -882,6 +1038,31 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_forget_missing(jsonb) IS 'internal: a description as VACUUM FULL leaves it';
 REVOKE ALL ON FUNCTION kafka.relay_forget_missing(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_is_auto(store jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT store #>> '{}' ~ '^auto($|[|])'
+$$;
+COMMENT ON FUNCTION kafka.relay_is_auto(jsonb) IS 'internal: whether the option store has the value auto';
+REVOKE ALL ON FUNCTION kafka.relay_is_auto(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_is_outbox(copy regclass) RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (SELECT FROM kafka.pipeline_table WHERE options ->> 'route' = 'outbox'
+		AND "table" IN (SELECT copy UNION SELECT pg_partition_ancestors(copy)))
+$$;
+COMMENT ON FUNCTION kafka.relay_is_outbox(regclass) IS 'internal: whether a pipeline sends a copy as an outbox';
+REVOKE ALL ON FUNCTION kafka.relay_is_outbox(regclass) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_is_unmeasured(t kafka.relay_table) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN t.is_automatic AND t.source_bytes IS NULL AND t.description ? 'membership' IS TRUE
+		AND NOT t.description ? 'partitioning';
+END $$;
+COMMENT ON FUNCTION kafka.relay_is_unmeasured(kafka.relay_table) IS
+'internal: whether the source must be asked for the size of a table';
+REVOKE ALL ON FUNCTION kafka.relay_is_unmeasured(kafka.relay_table) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_keeps_values(earlier jsonb, received jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
@@ -1072,6 +1253,28 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_shared_options() IS 'internal: the options that a successor must have too';
 REVOKE ALL ON FUNCTION kafka.relay_list_shared_options() FROM PUBLIC;
 
+CREATE OR REPLACE FUNCTION kafka.relay_may_switch(t kafka.relay_table) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN CASE WHEN t.is_supplied OR t.obstacle IS NOT NULL THEN true
+		WHEN t.doubt IS NULL THEN NOT kafka.relay_has_snapshot(t."table")
+		WHEN t.is_too_large AND t.doubt_kind <> 'verification' THEN true
+		WHEN t.filled THEN t.failure IS NOT NULL
+		ELSE NOT kafka.relay_is_outbox(t."table") END;
+END $$;
+COMMENT ON FUNCTION kafka.relay_may_switch(kafka.relay_table) IS 'internal: whether a table can change its mode now';
+
+CREATE FUNCTION kafka.relay_measure_copy(t kafka.relay_table) RETURNS bigint
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = 1 AS $$
+BEGIN
+	RETURN greatest(pg_table_size(t."table"),
+		CASE WHEN t.doubt IS NOT NULL OR NOT t.keeps_rows THEN t.source_bytes END);
+EXCEPTION WHEN lock_not_available THEN
+	RETURN coalesce(t.source_bytes, 0);
+END $$;
+COMMENT ON FUNCTION kafka.relay_measure_copy(kafka.relay_table) IS 'internal: the bytes that a stored table takes';
+REVOKE ALL ON FUNCTION kafka.relay_measure_copy(kafka.relay_table) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_note_copies(p kafka.pipeline) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'copy', 'oid', t.source_oid::bigint, 'name', copy::text,
@@ -1163,6 +1366,19 @@ COMMENT ON FUNCTION kafka.relay_note_rewrite(kafka.relay_table, jsonb, boolean, 
 'internal: the note that a rewrite is the only cause of a doubt';
 REVOKE ALL ON FUNCTION kafka.relay_note_rewrite(kafka.relay_table, jsonb, boolean, text) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_note_sizes(answer jsonb) RETURNS SETOF regclass
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	WITH fresh AS (
+		SELECT t."table", a.bytes, a.has_ranges
+		FROM jsonb_to_recordset(answer) a (id oid, version text, bytes bigint, has_ranges boolean)
+			JOIN kafka.relay_table t ON t.source_oid = a.id AND t.xmin::text = a.version
+		FOR UPDATE OF t SKIP LOCKED)
+	UPDATE kafka.relay_table t SET source_bytes = f.bytes, has_ranges = f.has_ranges FROM fresh f
+	WHERE t."table" = f."table" RETURNING t."table"
+$$;
+COMMENT ON FUNCTION kafka.relay_note_sizes(jsonb) IS 'internal: stores the sizes of tables at the source';
+REVOKE ALL ON FUNCTION kafka.relay_note_sizes(jsonb) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_release(subscription oid) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay SET heartbeat = heartbeat - 'at', released = jsonb_build_object('is', 'released',
@@ -1193,6 +1409,103 @@ $$;
 COMMENT ON FUNCTION kafka.relay_renumber_notes(jsonb) IS 'internal: the notes of a released relay, with today''s OIDs';
 REVOKE ALL ON FUNCTION kafka.relay_renumber_notes(jsonb) FROM PUBLIC;
 
+CREATE OR REPLACE FUNCTION kafka.relay_set_store(wanted jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	is_auto boolean := kafka.relay_is_auto(wanted);
+	needy regclass;
+BEGIN
+	IF wanted = (SELECT store FROM kafka.relay) THEN
+		RETURN;
+	END IF;
+	LOCK kafka.relay_table IN EXCLUSIVE MODE;
+	IF jsonb_typeof(wanted) = 'string' AND wanted <> '"auto"' AND (
+		SELECT bool_or(is_stored AND NOT (is_auto AND is_automatic))
+			AND NOT bool_or(kafka.relay_matches_store(wanted, description))
+		FROM kafka.relay_table WHERE NOT description ? 'bound')
+	THEN
+		RAISE 'option "store" matches no table of the relay: %', wanted USING ERRCODE = 'invalid_parameter_value',
+			DETAIL = 'The relay would empty all its copies.',
+			HINT = 'Use one regular expression for the whole of schema.table, such as "public[.](orders|users)". '
+				'To empty all copies, first set the option to false.';
+	END IF;
+	UPDATE kafka.relay SET store = wanted;
+	WITH changed AS (
+		UPDATE kafka.relay_table t
+		SET is_stored = is_named OR (is_auto AND t.is_stored), is_automatic = is_auto AND NOT is_named,
+			is_too_large = false, source_bytes = NULL
+		FROM kafka.relay_table root, kafka.relay_matches_store(wanted, root.description) is_named
+		WHERE root."table" = coalesce(pg_partition_root(t."table"), t."table")
+			AND (t.is_stored <> is_named OR t.is_automatic OR (is_auto AND NOT is_named))
+		RETURNING t."table", NOT t.is_stored AND kafka.relay_needs_old_rows(t) AS is_needy)
+	SELECT "table" INTO needy FROM changed WHERE is_needy ORDER BY 1;
+	IF FOUND THEN
+		RAISE 'the relay must store table %', needy USING ERRCODE = 'object_not_in_prerequisite_state',
+			DETAIL = 'Its copy has REPLICA IDENTITY FULL, for old values that the source does not log.',
+			HINT = format('Let the option "store" match %s, or run ALTER TABLE %s REPLICA IDENTITY FULL at the source.',
+				coalesce(pg_partition_root(needy), needy), needy);
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_set_store(jsonb) IS 'internal: sets the option store';
+
+CREATE OR REPLACE FUNCTION kafka.relay_shape_copy(known kafka.relay_table, received jsonb, has_obstacle boolean)
+RETURNS kafka.relay_table LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	is_new boolean := known."table" IS NULL;
+	named_schema text;
+	named_table text;
+	misfits regclass[];
+	emptied regclass[] := '{}';
+BEGIN
+	IF NOT is_new THEN
+		PERFORM kafka.relay_follow_name('TABLE', (SELECT reltype FROM pg_class WHERE oid = known."table"), received);
+	END IF;
+
+	-- Rules for columns ask at the ATTACH whether the table has rows, which a copy in doubt can't tell.
+	IF NOT is_new AND received @> '{"attached_empty": true}' THEN
+		UPDATE kafka.relay_table SET description = description || '{"attached_empty": true}'
+		WHERE "table" = known."table";
+	END IF;
+	LOOP
+		BEGIN
+			IF is_new THEN
+				INSERT INTO kafka.relay_table
+					("table", source_oid, is_automatic, is_stored, keeps_rows, is_supplied, is_empty, filled)
+				SELECT kafka.relay_create_table(received), (received ->> 'oid')::oid,
+					m.automatic, m.stores, m.stores, NOT m.stores, true,
+					received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle
+				FROM kafka.relay_choose_first_mode(received) m
+				RETURNING * INTO known;
+			END IF;
+			PERFORM kafka.relay_alter_table(known."table", known.description, received);
+			EXIT;
+		EXCEPTION WHEN transaction_rollback OR insufficient_resources OR lock_not_available OR system_error
+			OR dependent_objects_still_exist
+		THEN
+			RAISE;
+		WHEN OTHERS THEN
+			GET STACKED DIAGNOSTICS named_schema = SCHEMA_NAME, named_table = TABLE_NAME;
+			misfits := kafka.relay_list_misfits(known."table", named_schema, named_table);
+			IF misfits <@ emptied THEN
+				RAISE;
+			END IF;
+		END;
+		PERFORM kafka.relay_empty(m) FROM unnest(misfits) m;
+		PERFORM kafka.relay_doubt(misfits, 'a migration has changed its rows', kafka.relay_difference('keys'));
+		emptied := emptied || misfits;
+	END LOOP;
+	RETURN known;
+END $$;
+COMMENT ON FUNCTION kafka.relay_shape_copy(kafka.relay_table, jsonb, boolean) IS
+'internal: creates or alters a copy, and empties it if need be';
+
+CREATE FUNCTION kafka.relay_shows_range_key(description jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT description @> '{"primary_key": {"deferrable": false}}' OR description ?| '{identity_index, spare_index}'
+$$;
+COMMENT ON FUNCTION kafka.relay_shows_range_key(jsonb) IS 'internal: whether a description suggests ranges';
+REVOKE ALL ON FUNCTION kafka.relay_shows_range_key(jsonb) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_stamp_notes() RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -1222,7 +1535,7 @@ BEGIN
 			|| notes,
 		obstacle = reason, obstacle_hint = hint,
 		doubt = CASE WHEN received -> 'logged' = 'false' THEN NULL ELSE doubt END,
-		inserts_only = received ? 'inserts_only',
+		inserts_only = received ? 'inserts_only', source_bytes = NULL,
 		has_ranges = CASE WHEN (received -> 'primary_key', received -> 'identity_index')
 			IS NOT DISTINCT FROM (t.description -> 'primary_key', t.description -> 'identity_index')
 			THEN has_ranges END,

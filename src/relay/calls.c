@@ -20,6 +20,7 @@
 #include "relay/readiness.h"
 #include "relay/source.h"
 #include "relay/supervisor.h"
+#include "relay/supply/automatic.h"
 #include "relay/upgrade.h"
 #include "relay/waits.h"
 #include "server/catalog/handover.h"
@@ -182,12 +183,12 @@ change_patterns(TkRelay *relay, const char *include, const char *exclude)
 }
 
 static void
-require_version(const TkRelay *relay, const char *option)
+require_version(bool has_version, const char *version, const char *option)
 {
-	if (!relay->keeps_notes)
+	if (!has_version)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("option \"%s\" needs version 1.6 of extension transactional_kafka", option),
+				 errmsg("option \"%s\" needs version %s of extension transactional_kafka", option, version),
 				 errhint("Run ALTER EXTENSION transactional_kafka UPDATE.")));
 }
 
@@ -200,7 +201,7 @@ take_store(TkRelay *relay, const char *given)
 {
 	TkTextRows	parts = tk_relay_query("SELECT $1::jsonb - 'store', CASE s WHEN 'null' THEN 'true' ELSE s END, "
 									   "jsonb_typeof(s) NOT IN ('boolean', 'null') AND (jsonb_typeof(s) <> 'string' "
-									   "OR s #>> '{}' ~ '^[[:alnum:]_|, ]*$'), s #>> '{}' "
+									   "OR s #>> '{}' ~ '^(?!auto$)[[:alnum:]_|, ]*$'), s #>> '{}' "
 									   "FROM jsonb_extract_path($1::jsonb, 'store') s", TK_ARGS(given));
 
 	relay->store = tk_text_at(parts, 0, 1);
@@ -208,13 +209,15 @@ take_store(TkRelay *relay, const char *given)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("invalid value for option \"store\" of a relay: %s", relay->store),
-				 errhint("Use true or false without quotes, or a regular expression for the whole of schema.table, "
-						 "such as \"public[.](orders|users)\".")));
+				 errhint("Use true or false without quotes, \"auto\", or a regular expression for the whole of "
+						 "schema.table, such as \"public[.](orders|users)\".")));
 	check_pattern(tk_text_at(parts, 0, 3), "store");
+	if (relay->store != NULL && strcmp(relay->store, "\"auto\"") == 0)
+		require_version(tk_knows_auto(), "1.7", "store");
 	if (relay->store != NULL && !OidIsValid(tk_own_table("relay_supply")))
 	{
 		if (strcmp(relay->store, "true") != 0)
-			require_version(relay, "store");
+			require_version(relay->keeps_notes, "1.6", "store");
 		relay->store = NULL;
 	}
 	return tk_text_at(parts, 0, 0);
@@ -239,7 +242,7 @@ take_handover(TkRelay *relay, const char *given)
 	if (relay->id == NULL)
 		relay->adopts = tk_bool_at(parts, 0, 2);
 	if (relay->confirms_kafka || relay->adopts)
-		require_version(relay, relay->adopts ? "adopt" : "confirm");
+		require_version(relay->keeps_notes, "1.6", relay->adopts ? "adopt" : "confirm");
 	return tk_text_at(parts, 0, 0);
 }
 

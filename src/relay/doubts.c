@@ -12,6 +12,7 @@
 
 #include "relay/doubts.h"
 #include "relay/first_rows.h"
+#include "relay/supply/automatic.h"
 #include "relay/trouble.h"
 #include "relay/watch.h"
 #include "server/catalog/catalog.h"
@@ -115,7 +116,8 @@ tk_list_doubts(const TkRelay *relay, const char *condition)
 {
 	const char *mode = has_kinds() ? "keeps_rows AND (NOT is_supplied OR doubt_kind <= 'refill')" : "true";
 
-	return tk_list_readable(relay, psprintf("doubt IS NOT NULL AND %s AND %s", mode, condition));
+	return tk_list_readable(relay, psprintf("doubt IS NOT NULL AND %s AND NOT %s AND %s", mode,
+											tk_format_awaits_mode(), condition));
 }
 
 void

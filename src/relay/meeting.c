@@ -6,6 +6,9 @@
  * position is known only afterwards, so the gate is closed first.  The slot's creation waits for open transactions,
  * which may take hours.  While it does, its position can only come after the present end of the WAL, so the gate moves
  * there and the stream goes on.  The result is checked all the same.
+ *
+ * The supervisor supplies no rows during that wait, so a meeting can also be deferred.  Each further attempt waits twice
+ * as long, because a source may always have a long transaction.
  */
 #include "postgres.h"
 
@@ -20,6 +23,7 @@
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
 #include "server/runtime/clock.h"
+#include "server/subtransaction.h"
 
 /* The state names a transaction that has been awaited for so long. */
 #define PATIENCE_MS TK_PAUSE(5000)
@@ -32,12 +36,26 @@
 	"SELECT pg_current_wal_lsn(), " TK_FIND_AWAITED ", " \
 	"EXISTS (SELECT FROM pg_locks WHERE NOT granted AND $1 = ANY (pg_blocking_pids(pid)))"
 
+#define FIRST_ATTEMPT_MS 1000
+
+#define FIND_OLDER \
+	"SELECT coalesce('the open transaction of process ' || pid, format('the prepared transaction %L', gid)) " \
+	"FROM pg_locks LEFT JOIN pg_prepared_xacts ON transaction = transactionid WHERE granted " \
+	"AND mode = 'ExclusiveLock' AND age(transactionid) > age($1::xid8::xid) ORDER BY age(transactionid) DESC LIMIT 1"
+
 #define READER_NAME "'kafka_relay_NAME reader'"
 
 static TkSource *reader = NULL;
 static bool creates_slot = false;
 static int64 look_due_us = 0;
 static int64 patience_us = 0;
+
+static struct
+{
+	int			count;			/* of the attempts in a row that were given up */
+	int64		due_us;			/* when the present attempt is given up; 0: never */
+	char		horizon[24];	/* the transactions before this id must end first; empty: none */
+}			deferral;
 
 /* A process that computes doesn't notice a closed connection. */
 pg_noreturn static void
@@ -68,6 +86,12 @@ tk_watch_meeting(void)
 	{
 		tk_show_relay_wait(tk_now_us() >= patience_us ? tk_text_at(look, 0, 1) : NULL);
 		tk_set_gate(tk_parse_lsn(tk_text_at(look, 0, 0)));
+		if (deferral.due_us != 0 && tk_now_us() >= deferral.due_us)
+		{
+			strlcpy(deferral.horizon, tk_text_at(tk_source_query(tk_control, "SELECT pg_current_xact_id()",
+																 TK_NO_ARGS), 0, 0), sizeof(deferral.horizon));
+			give_way(pid);
+		}
 	}
 	tk_free_text_rows(look);
 }
@@ -110,9 +134,46 @@ tk_meet_source(const TkRelay *relay)
 	return await_apply_worker(position) ? reader : NULL;
 }
 
+static bool
+attempt_meeting(void *arg)
+{
+	if (tk_meet_source((const TkRelay *) arg) == NULL)
+		tk_end_meeting();
+	return true;
+}
+
+TkSource *
+tk_meet_or_defer(const TkRelay *relay)
+{
+	ErrorData  *error;
+
+	deferral.due_us = tk_deadline_in(FIRST_ATTEMPT_MS << Min(deferral.count, 16));
+	error = tk_try_subtransaction(attempt_meeting, (void *) relay);
+	if (error != NULL && deferral.horizon[0] == '\0')
+		ReThrowError(error);
+	deferral.count = error != NULL ? deferral.count + 1 : 0;
+	return error == NULL ? reader : NULL;
+}
+
+bool
+tk_is_meeting_deferred(void)
+{
+	if (deferral.horizon[0] != '\0' && tk_now_us() >= look_due_us)
+	{
+		const char *older = tk_text_at(tk_source_query(tk_control, FIND_OLDER, TK_ARGS(deferral.horizon)), 0, 0);
+
+		look_due_us = tk_deadline_in(TK_HEARTBEAT_MS / 4);
+		tk_show_relay_wait(older);
+		if (older == NULL)
+			deferral.horizon[0] = '\0';
+	}
+	return deferral.horizon[0] != '\0';
+}
+
 void
 tk_end_meeting(void)
 {
+	deferral.due_us = 0;
 	if (reader != NULL)
 		tk_close_source(reader);
 	reader = NULL;
@@ -123,6 +184,7 @@ tk_end_meeting(void)
 void
 tk_end_earlier_meetings(const TkRelay *relay)
 {
+	deferral.horizon[0] = '\0';
 	(void) tk_ask_source(tk_control, relay, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
 						 "WHERE application_name = " READER_NAME " AND backend_type = 'walsender' "
 						 "AND usename = current_user AND datname = current_database()", TK_NO_ARGS);

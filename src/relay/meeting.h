@@ -25,6 +25,13 @@
  */
 extern TkSource *tk_meet_source(const TkRelay *relay);
 
+/*
+ * The same, but returns NULL soon if the source has an open transaction.  The meeting is then deferred until the
+ * transactions of that moment have ended, and the relay's state names the oldest one.
+ */
+extern TkSource *tk_meet_or_defer(const TkRelay *relay);
+extern bool tk_is_meeting_deferred(void);
+
 /* For long work of the relay itself during a meeting: keeps watch, and gives way likewise. */
 extern void tk_watch_meeting(void);
 

@@ -242,7 +242,8 @@ try_listing_tables(void *arg)
 void
 tk_review_relay_patterns(TkSource *source, const TkRelay *relay, bool has_include, bool has_exclude)
 {
-	TkTextRows	store = tk_relay_query("SELECT $1::jsonb #>> '{}' WHERE jsonb_typeof($1::jsonb) = 'string'",
+	TkTextRows	store = tk_relay_query("SELECT regexp_replace($1::jsonb #>> '{}', '^auto[|]', '') "
+									   "WHERE jsonb_typeof($1::jsonb) = 'string' AND $1::jsonb <> '\"auto\"'",
 									   TK_ARGS(relay->store));
 	Trial		trial = {relay, source, NIL};
 	TkCheckReport report = {NIL};

@@ -31,6 +31,7 @@
 #include "relay/source.h"
 #include "relay/subscription.h"
 #include "relay/supervisor.h"
+#include "relay/supply/automatic.h"
 #include "relay/supply/demands.h"
 #include "relay/supply/stored_rows.h"
 #include "relay/supply/switches.h"
@@ -171,20 +172,21 @@ read_ranges(bool keeps_reader)
 
 /* Returns the milliseconds until there is more to do. */
 static long
-mend_copies(void)
+mend_copies(bool is_auto)
 {
+	bool		supplies = is_auto || tk_has_supplied_tables();
 	bool		has_ranges = tk_has_ranges(relay);
 	bool		is_busy = tk_supply_stored_rows();
 	long		pause_ms;
 
-	if (tk_has_supplied_tables())
+	if (supplies)
 	{
 		is_busy |= tk_finish_switches(relay);
 		is_busy |= tk_settle_unstored_doubts(relay);
 	}
 	tk_start_silent_comparisons();
 	pause_ms = has_ranges ? read_ranges(is_busy) : -1;
-	if ((pause_ms != 0 || tk_is_source_calm()) && tk_mend_whole_tables(relay, has_ranges))
+	if ((supplies || pause_ms != 0 || tk_is_source_calm()) && tk_mend_whole_tables(relay, has_ranges, supplies))
 		return pause_ms == 0 ? 0 : TK_TICK_MS;
 	return is_busy ? 0 : pause_ms >= 0 ? pause_ms : TK_HEARTBEAT_MS;
 }
@@ -208,6 +210,7 @@ follow_source(void)
 	{
 		TkRelayState state;
 		long		pause_ms;
+		bool		is_auto;
 
 		tk_keep_watch();
 		(void) tk_read_relay_state(&state);
@@ -244,8 +247,10 @@ follow_source(void)
 		if (!tk_may_be_restored(tk_control, relay))
 			tk_tend_handover(relay, &state);
 		tk_relay_commit();
-		look_us = tk_deadline_in(relay->adopts ? ADOPTION_MS :
-								 tk_is_stream_intact() && is_near_source(&state) ? mend_copies() : TK_HEARTBEAT_MS);
+		if ((is_auto = !relay->adopts && tk_stores_automatically()))
+			tk_choose_stored(relay);
+		look_us = tk_deadline_in(relay->adopts ? ADOPTION_MS : tk_is_stream_intact() && is_near_source(&state) ?
+								 mend_copies(is_auto) : TK_HEARTBEAT_MS);
 		end_transaction();
 		MemoryContextReset(step);
 	}

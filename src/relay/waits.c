@@ -20,6 +20,7 @@
 #include "relay/doubts.h"
 #include "relay/entry.h"
 #include "relay/handover.h"
+#include "relay/supply/automatic.h"
 #include "relay/waits.h"
 #include "relay/watch.h"
 #include "server/catalog/members.h"
@@ -147,13 +148,13 @@ await_heartbeat(Wait *wait, bool survey)
 static bool
 await_doubts(Wait *wait)
 {
+	const char *find = psprintf("SELECT FROM kafka.relay_table t WHERE (doubt IS NOT NULL OR %s) "
+								"AND obstacle IS NULL AND failure IS NULL LIMIT 1", tk_format_awaits_mode());
 	TkRelayState state;
 
 	do
 	{
-		TkTextRows	doubted = tk_relay_query("SELECT FROM kafka.relay_table "
-											 "WHERE doubt IS NOT NULL AND obstacle IS NULL AND failure IS NULL LIMIT 1",
-											 TK_NO_ARGS);
+		TkTextRows	doubted = tk_relay_query(find, TK_NO_ARGS);
 
 		if (doubted.nrows == 0)
 			return true;

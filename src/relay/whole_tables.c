@@ -34,6 +34,11 @@
 #define HAS_NO_RANGES \
 	"EXISTS (SELECT FROM kafka.relay_range r WHERE (r.\"table\", r.doubts) = (t.\"table\", t.doubts) AND key IS NULL)"
 
+/* With this mark tk_take_turn() leaves the awaited transaction in the relay's state. */
+#define MARK_POSTPONED \
+	"UPDATE kafka.relay_table SET retry_at = now() WHERE \"table\" = ANY (ARRAY(SELECT \"table\" " \
+	"FROM kafka.relay_table t WHERE doubt IS NOT NULL AND retry_at IS NULL AND " HAS_NO_RANGES " FOR UPDATE SKIP LOCKED))"
+
 #define DIGEST_OF(table) "(SELECT string_agg(d ->> 'digest', '') FROM kafka_relay_NAME.describe_table(" table ") d)"
 
 /* If the connection goes silent, the source releases the table's lock by itself. */
@@ -264,7 +269,7 @@ copy_tables(const List *attempts)
 }
 
 bool
-tk_mend_whole_tables(const TkRelay *relay, bool has_ranges)
+tk_mend_whole_tables(const TkRelay *relay, bool has_ranges, bool supplies)
 {
 	bool		has_worked = false;
 
@@ -276,7 +281,12 @@ tk_mend_whole_tables(const TkRelay *relay, bool has_ranges)
 		if (!is_needed)
 			continue;
 		has_worked = true;
-		reader = tk_meet_source(relay);
+		if (supplies && tk_is_meeting_deferred())
+		{
+			(void) tk_relay_query(MARK_POSTPONED, TK_NO_ARGS);
+			break;
+		}
+		reader = supplies ? tk_meet_or_defer(relay) : tk_meet_source(relay);
 		if (reader != NULL)
 			(differing ? copy_tables : compare_tables) (list_attempts(relay, has_ranges, differing));
 		tk_end_meeting();

@@ -9,7 +9,10 @@
 
 #include "relay/definition.h"
 
-/* Commits, and returns whether there was anything to do.  has_ranges: other tables are left to tk_take_turn(). */
-extern bool tk_mend_whole_tables(const TkRelay *relay, bool has_ranges);
+/*
+ * Commits, and returns whether there was anything to do.  has_ranges: other tables are left to tk_take_turn().
+ * supplies: pipelines may need the supervisor, so it must not wait for the source's open transactions.
+ */
+extern bool tk_mend_whole_tables(const TkRelay *relay, bool has_ranges, bool supplies);
 
 #endif							/* TK_RELAY_WHOLE_TABLES_H */

@@ -19,6 +19,9 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	copy regclass;
 BEGIN
+	UPDATE kafka.relay_table SET is_stored = true, keeps_rows = true
+	WHERE is_automatic AND source_oid IN (
+		SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE is_current AND note ? 'old_rows');
 	UPDATE kafka.relay_table
 	SET adopted_shape = shapes -> source_oid::text, is_supplied = true, is_switching = is_stored, is_empty = false,
 		has_unseen_rows = true;

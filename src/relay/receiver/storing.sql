@@ -13,15 +13,18 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_matches_store(jsonb, jsonb) IS 'internal: whether the option store names a table';
 
 -- A partition goes by its root.
-CREATE FUNCTION kafka.relay_stores_new_table(received jsonb) RETURNS boolean
+CREATE FUNCTION kafka.relay_choose_first_mode(received jsonb, OUT stores boolean, OUT automatic boolean)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	RETURN coalesce(
-		(SELECT is_stored FROM kafka.relay_table
-			WHERE received ? 'bound' AND source_oid = (received #>> '{parents, 0}')::oid),
-		(SELECT kafka.relay_matches_store(store, received) FROM kafka.relay));
+	SELECT is_stored, is_automatic INTO stores, automatic FROM kafka.relay_table
+	WHERE received ? 'bound' AND source_oid = (received #>> '{parents, 0}')::oid;
+	IF NOT FOUND THEN
+		SELECT is_named OR (kafka.relay_is_auto(store) AND NOT kafka.relay_shows_range_key(received)),
+			kafka.relay_is_auto(store) AND NOT is_named
+		INTO stores, automatic FROM kafka.relay, kafka.relay_matches_store(store, received) is_named;
+	END IF;
 END $$;
-COMMENT ON FUNCTION kafka.relay_stores_new_table(jsonb) IS 'internal: whether a new copy keeps rows';
+COMMENT ON FUNCTION kafka.relay_choose_first_mode(jsonb) IS 'internal: whether a new copy keeps rows';
 
 -- Has the user given the copy REPLICA IDENTITY FULL, for old values that the source doesn't log?
 CREATE FUNCTION kafka.relay_needs_old_rows(t kafka.relay_table) RETURNS boolean
@@ -36,27 +39,32 @@ COMMENT ON FUNCTION kafka.relay_needs_old_rows(kafka.relay_table) IS
 -- An attached table gets the mode of its parent, unless that would cost it its old rows.
 CREATE FUNCTION kafka.relay_follow_root(known kafka.relay_table, received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	mode record := kafka.relay_choose_first_mode(received);
 BEGIN
-	IF known.is_stored <> kafka.relay_stores_new_table(received) THEN
-		UPDATE kafka.relay_table t SET is_stored = NOT known.is_stored OR kafka.relay_needs_old_rows(t)
+	IF (known.is_stored, known.is_automatic) <> (mode.stores, mode.automatic) THEN
+		UPDATE kafka.relay_table t SET is_stored = mode.stores OR (t.is_stored AND kafka.relay_needs_old_rows(t)),
+			is_automatic = mode.automatic, is_too_large = is_too_large AND mode.automatic, source_bytes = NULL
 		WHERE "table" = ANY (ARRAY(SELECT relid FROM pg_partition_tree(known."table")));
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_root(kafka.relay_table, jsonb) IS 'internal: gives a partition its root''s mode';
 
 -- Only another value chooses the modes anew, so that a renamed table keeps its mode.  The lock waits for the copies
--- that the apply worker is creating.
+-- that the apply worker is creating.  With "auto" a table keeps its mode until the supervisor has measured it.
 CREATE FUNCTION kafka.relay_set_store(wanted jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+	is_auto boolean := kafka.relay_is_auto(wanted);
 	needy regclass;
 BEGIN
 	IF wanted = (SELECT store FROM kafka.relay) THEN
 		RETURN;
 	END IF;
 	LOCK kafka.relay_table IN EXCLUSIVE MODE;
-	IF jsonb_typeof(wanted) = 'string' AND (
-		SELECT bool_or(is_stored) AND NOT bool_or(kafka.relay_matches_store(wanted, description))
+	IF jsonb_typeof(wanted) = 'string' AND wanted <> '"auto"' AND (
+		SELECT bool_or(is_stored AND NOT (is_auto AND is_automatic))
+			AND NOT bool_or(kafka.relay_matches_store(wanted, description))
 		FROM kafka.relay_table WHERE NOT description ? 'bound')
 	THEN
 		RAISE 'option "store" matches no table of the relay: %', wanted USING ERRCODE = 'invalid_parameter_value',
@@ -66,10 +74,12 @@ BEGIN
 	END IF;
 	UPDATE kafka.relay SET store = wanted;
 	WITH changed AS (
-		UPDATE kafka.relay_table t SET is_stored = NOT t.is_stored
-		FROM kafka.relay_table root
+		UPDATE kafka.relay_table t
+		SET is_stored = is_named OR (is_auto AND t.is_stored), is_automatic = is_auto AND NOT is_named,
+			is_too_large = false, source_bytes = NULL
+		FROM kafka.relay_table root, kafka.relay_matches_store(wanted, root.description) is_named
 		WHERE root."table" = coalesce(pg_partition_root(t."table"), t."table")
-			AND t.is_stored <> kafka.relay_matches_store(wanted, root.description)
+			AND (t.is_stored <> is_named OR t.is_automatic OR (is_auto AND NOT is_named))
 		RETURNING t."table", NOT t.is_stored AND kafka.relay_needs_old_rows(t) AS is_needy)
 	SELECT "table" INTO needy FROM changed WHERE is_needy ORDER BY 1;
 	IF FOUND THEN
@@ -89,7 +99,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		SELECT string_agg(regexp_replace(concat(description ->> 'schema', '.', description ->> 'name'),
 			$r$[][^.$*+?(){}|\\]$r$, $r$\\\&$r$, 'g'), '|' ORDER BY "table")
 		FROM kafka.relay_table
-		WHERE CASE WHEN is_stored THEN NOT description ? 'bound' AND NOT kafka.relay_matches_store(store, description)
+		WHERE CASE WHEN is_stored AND NOT is_automatic
+			THEN NOT description ? 'bound' AND NOT kafka.relay_matches_store(store, description)
 			ELSE "table" = coalesce(pg_partition_root(copy), copy) END))) END
 	FROM kafka.relay
 $$;
@@ -104,16 +115,24 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_has_snapshot(regclass) IS 'internal: whether a snapshot of a table is unfinished';
 
+CREATE FUNCTION kafka.relay_is_outbox(copy regclass) RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (SELECT FROM kafka.pipeline_table WHERE options ->> 'route' = 'outbox'
+		AND "table" IN (SELECT copy UNION SELECT pg_partition_ancestors(copy)))
+$$;
+COMMENT ON FUNCTION kafka.relay_is_outbox(regclass) IS 'internal: whether a pipeline sends a copy as an outbox';
+
 -- A stored table first ends its comparison and its snapshots, which would begin again otherwise.  A first copy is given
--- up, except that of an outbox: only the copy knows which events the stream has sent.
+-- up, except that of an outbox: only the copy knows which events the stream has sent.  A table that is too large for
+-- "auto" is not read for a doubt, because the stream would wait for its copy.
 CREATE FUNCTION kafka.relay_may_switch(t kafka.relay_table) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN CASE WHEN t.is_supplied OR t.obstacle IS NOT NULL THEN true
 		WHEN t.doubt IS NULL THEN NOT kafka.relay_has_snapshot(t."table")
+		WHEN t.is_too_large AND t.doubt_kind <> 'verification' THEN true
 		WHEN t.filled THEN t.failure IS NOT NULL
-		ELSE NOT EXISTS (SELECT FROM kafka.pipeline_table WHERE options ->> 'route' = 'outbox'
-			AND "table" IN (SELECT t."table" UNION SELECT pg_partition_ancestors(t."table"))) END;
+		ELSE NOT kafka.relay_is_outbox(t."table") END;
 END $$;
 COMMENT ON FUNCTION kafka.relay_may_switch(kafka.relay_table) IS 'internal: whether a table can change its mode now';
 
@@ -126,15 +145,20 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_refill(regclass) IS 'internal: has a copy filled, unnoticed by pipelines';
 
 -- Runs at each heartbeat.  The new number of doubts makes the reads void that are under way.  A table with a doubt gets
--- its warning first, and is filled afterwards.
+-- its warning first, and is filled afterwards.  But if "auto" stores a table whose first rows are still to come, it
+-- gets a first copy, because the source could not supply its snapshot.  That copy would repeat an outbox's events.
 CREATE FUNCTION kafka.relay_follow_store() RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	t kafka.relay_table;
+	is_first boolean;
 BEGIN
 	FOR t IN SELECT * FROM kafka.relay_table WHERE is_stored <> keeps_rows FOR UPDATE SKIP LOCKED LOOP
 		CONTINUE WHEN NOT kafka.relay_may_switch(t);
+		is_first := t.is_automatic AND t.is_stored AND NOT t.filled AND t.doubt IS NOT NULL AND NOT t.is_switching
+			AND (t.is_empty OR NOT kafka.relay_is_outbox(t."table"));
 		UPDATE kafka.relay_table
-		SET keeps_rows = is_stored, is_supplied = true, is_switching = true, switched_at = NULL, doubts = doubts + 1,
+		SET keeps_rows = is_stored, is_supplied = NOT is_first, is_switching = NOT is_first, switched_at = NULL,
+			doubts = doubts + 1,
 			is_empty = CASE WHEN is_supplied THEN is_empty ELSE pg_relation_size("table") = 0 IS TRUE END,
 			has_unseen_rows = is_supplied AND has_unseen_rows, failure = NULL, retry_at = NULL
 		WHERE "table" = t."table";

@@ -172,7 +172,6 @@ CREATE FUNCTION kafka.relay_shape_copy(known kafka.relay_table, received jsonb, 
 RETURNS kafka.relay_table LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	is_new boolean := known."table" IS NULL;
-	is_stored boolean := is_new AND kafka.relay_stores_new_table(received);
 	named_schema text;
 	named_table text;
 	misfits regclass[];
@@ -191,10 +190,11 @@ BEGIN
 		BEGIN
 			IF is_new THEN
 				INSERT INTO kafka.relay_table
-					("table", source_oid, is_stored, keeps_rows, is_supplied, is_empty, filled)
-				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid,
-					is_stored, is_stored, NOT is_stored, true,
-					received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
+					("table", source_oid, is_automatic, is_stored, keeps_rows, is_supplied, is_empty, filled)
+				SELECT kafka.relay_create_table(received), (received ->> 'oid')::oid,
+					m.automatic, m.stores, m.stores, NOT m.stores, true,
+					received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle
+				FROM kafka.relay_choose_first_mode(received) m
 				RETURNING * INTO known;
 			END IF;
 			PERFORM kafka.relay_alter_table(known."table", known.description, received);
@@ -231,7 +231,7 @@ BEGIN
 			|| notes,
 		obstacle = reason, obstacle_hint = hint,
 		doubt = CASE WHEN received -> 'logged' = 'false' THEN NULL ELSE doubt END,
-		inserts_only = received ? 'inserts_only',
+		inserts_only = received ? 'inserts_only', source_bytes = NULL,
 		has_ranges = CASE WHEN (received -> 'primary_key', received -> 'identity_index')
 			IS NOT DISTINCT FROM (t.description -> 'primary_key', t.description -> 'identity_index')
 			THEN has_ranges END,

@@ -10,6 +10,7 @@
 
 #include "relay/ranges/reader.h"
 #include "relay/ranges/turn.h"
+#include "relay/supply/automatic.h"
 #include "relay/supply/unstored_doubts.h"
 #include "relay/watch.h"
 #include "server/catalog/supplied.h"
@@ -212,7 +213,7 @@ settle_group(const TkRelay *relay, const List *doubts)
 bool
 tk_settle_unstored_doubts(const TkRelay *relay)
 {
-	List	   *doubts = tk_list_readable(relay, IS_DUE);
+	List	   *doubts = tk_list_readable(relay, psprintf("NOT %s AND " IS_DUE, tk_format_awaits_mode()));
 
 	if (doubts != NIL)
 		settle_group(relay, doubts);

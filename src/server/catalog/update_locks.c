@@ -37,7 +37,7 @@ static const struct
 	{"relay_range", "pipeline_table, relay, relay_table, takeover, unrestored, vacated_name"},
 	{"relay_supply", "relay_tables, relay, relay_range, relay_table"},
 	/* No table shows this script, but each update ends with it. */
-	{"", "relay_progress, relay, relay_comparison, relay_supply, relay_wanted"},
+	{"", "relay_progress, relay, relay_comparison, relay_supply, relay_table, relay_wanted"},
 };
 
 static List *

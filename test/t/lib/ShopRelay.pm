@@ -1,5 +1,6 @@
 # The relay that doc/managed.md recommends, for AgedShop.pm: it has a role and a password of its own, is 2 ms away from
-# its source, stores only the table "customers", and has only the ACLs of doc/connecting.md. It has two pipelines:
+# its source, stores only the table "customers" beside those of "auto", and has only the ACLs of doc/connecting.md. It
+# has two pipelines:
 #
 #   year      sends snapshots and the outbox, to topics with a retention
 #   year_new  has "snapshot": "none" and compacted topics, so it fetches TOASTed values
@@ -109,7 +110,7 @@ sub deploy
 		prepare_source($relay, $self->source, "'year', 'relay', $patterns");
 	}
 	query($relay, "CALL kafka.create_relay('year', '$address', $patterns, "
-		  . q(options => '{"store": "public[.]customers", "confirm": "kafka", "adopt": true}') . ')');
+		  . q(options => '{"store": "auto|public[.]customers", "confirm": "kafka", "adopt": true}') . ')');
 	create_pipeline($relay, $_, options => $pipelines{$_}, settle => 0) foreach sort keys %pipelines;
 	return;
 }

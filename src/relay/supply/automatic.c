@@ -1,0 +1,95 @@
+/*
+ * automatic.c
+ *	  Asks the source whether tables have ranges and how large they are, for ../receiver/automatic.sql.
+ *
+ * One question covers all tables with a new description, and reads only the catalog and the sizes of files.  A stored
+ * table's growth shows in its copy, so the source is not asked again.
+ */
+#include "postgres.h"
+
+#include "utils/lsyscache.h"
+
+#include "relay/source.h"
+#include "relay/supply/automatic.h"
+#include "relay/watch.h"
+#include "server/catalog/members.h"
+#include "server/runtime/clock.h"
+#include "server/subtransaction.h"
+
+#define LIST_UNMEASURED \
+	"SELECT jsonb_agg(jsonb_build_object('id', source_oid, 'version', xmin::text, 'is_part', description ? 'bound', " \
+	"'guess', coalesce(has_ranges, kafka.relay_shows_range_key(description)))) " \
+	"FROM kafka.relay_table t WHERE is_automatic AND source_bytes IS NULL AND kafka.relay_is_unmeasured(t)"
+
+/* pg_table_size() would wait for a migration, so a locked table is left to a later question. */
+#define MEASURE(has_ranges) \
+	"SELECT jsonb_agg(a) FROM (SELECT id, version, has_ranges, CASE WHEN has_ranges AND NOT is_part THEN 0 " \
+	"WHEN id NOT IN (SELECT relation FROM pg_locks JOIN pg_database d ON d.oid = database " \
+	"WHERE mode = 'AccessExclusiveLock' AND relation IS NOT NULL AND datname = current_database()) " \
+	"THEN pg_table_size(id) END AS bytes FROM (SELECT *, " has_ranges " AS has_ranges " \
+	"FROM jsonb_to_recordset($1::jsonb) t (id oid, version text, is_part boolean, guess boolean) OFFSET 0) t " \
+	"WHERE EXISTS (SELECT FROM pg_class WHERE oid = id) OFFSET 0) a WHERE bytes IS NOT NULL"
+
+/* The objects at the source have this function from version 1.7 on. */
+#define KNOWS_OBSTACLES "SELECT WHERE to_regproc('kafka_relay_NAME.find_read_obstacle') IS NOT NULL"
+#define HAS_RANGES "kafka_relay_NAME.find_read_obstacle(id, kafka_relay_NAME.find_range_key(id, NULL)) IS NULL"
+
+static int64 ask_us = 0;
+static int64 choose_us = 0;
+static bool has_changed = false;
+
+bool
+tk_knows_auto(void)
+{
+	return get_attnum(tk_own_table("relay_table"), "is_automatic") != InvalidAttrNumber;
+}
+
+bool
+tk_stores_automatically(void)
+{
+	return tk_knows_auto() &&
+		tk_relay_query("SELECT FROM kafka.relay WHERE kafka.relay_is_auto(store)", TK_NO_ARGS).nrows > 0;
+}
+
+const char *
+tk_format_awaits_mode(void)
+{
+	return tk_knows_auto() ? "(t.is_automatic AND kafka.relay_awaits_mode(t))" : "false";
+}
+
+/* The sizes and the choice commit together, because a table may be read as soon as it has a size. */
+static bool
+choose_stored(void *arg)
+{
+	const TkRelay *relay = (const TkRelay *) arg;
+	const char *asked = tk_now_us() >= ask_us ? tk_text_at(tk_relay_query(LIST_UNMEASURED, TK_NO_ARGS), 0, 0) : NULL;
+	const char *answer = NULL;
+
+	if (asked != NULL)
+	{
+		bool		is_exact = tk_ask_source(tk_control, relay, KNOWS_OBSTACLES, TK_NO_ARGS).nrows > 0;
+
+		answer = tk_text_at(tk_ask_source(tk_control, relay, is_exact ? MEASURE(HAS_RANGES) : MEASURE("guess"),
+										  TK_ARGS(asked)), 0, 0);
+		ask_us = answer == NULL ? tk_deadline_in(TK_HEARTBEAT_MS / 2) : 0;
+	}
+	else if (tk_now_us() < choose_us)
+		return true;
+	choose_us = tk_deadline_in(TK_HEARTBEAT_MS);
+	has_changed = tk_bool_at(tk_relay_query("SELECT kafka.relay_choose_stored($1::jsonb)", TK_ARGS(answer)), 0, 0);
+	return true;
+}
+
+/* The apply worker changes the modes at a heartbeat. */
+void
+tk_choose_stored(const TkRelay *relay)
+{
+	ErrorData  *error = tk_try_subtransaction(choose_stored, (void *) relay);
+
+	if (error != NULL && error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE)
+		ReThrowError(error);
+	tk_relay_commit();
+	if (has_changed)
+		tk_send_heartbeat();
+	has_changed = false;
+}

@@ -1,0 +1,130 @@
+# "store": "auto" stores the tables without ranges while they are small, so that their rows arrive, each once.
+use strict;
+use warnings;
+
+use Hints qw(follow_warning_hint);
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+my $relay  = new_relay('relay');
+my $writer = open_session($source);
+my $visits = 100;
+
+sub start_relay
+{
+	create_relay($relay, 'au', $source,
+		q(include => 'public\..*', options => '{"store": "auto", "confirm": "kafka", "adopt": true}'));
+	return;
+}
+
+sub start_pipeline
+{
+	create_pipeline($relay, 'au', options => { include => '.*', exclude => 'public.growing', topic_partitions => 1 });
+	return;
+}
+
+sub list_stored
+{
+	catch_up($relay);
+	return query($relay, q(SELECT string_agg("table"::text, ' ' ORDER BY "table"::text) FROM kafka.relay_table
+		WHERE keeps_rows));
+}
+
+sub list_ids
+{
+	return join ' ', sort { $a <=> $b } map { value($_)->{after}{id} } consume("au.public.$_[0]");
+}
+
+sub list_warnings
+{
+	return query($relay, q(SELECT string_agg("table" || ' ' || kind, ', ' ORDER BY "table"::text, kind)
+		FROM kafka.warnings WHERE kind <> 'no_key'));
+}
+
+sub set_store { return try_sql($relay, qq(CALL kafka.alter_relay('au', options => '{"store": $_[0]}'))); }
+sub visit     { query($source, 'INSERT INTO visits VALUES (' . ++$visits . ')'); return; }
+
+# With this fillfactor each row takes a block, so 13,000 rows take more than 100 MB.
+my $sparse = q(SELECT generate_series(1, 13000) AS id, repeat('x', 500) AS pad);
+
+query($source, <<"SQL");
+CREATE ROLE app;
+CREATE TABLE visits AS SELECT generate_series(1, $visits) AS id;
+CREATE TABLE orders (id int PRIMARY KEY);
+CREATE TABLE uniques (id int NOT NULL UNIQUE);
+CREATE TABLE guarded (id int PRIMARY KEY);
+ALTER TABLE guarded OWNER TO app, ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
+INSERT INTO orders VALUES (1);
+INSERT INTO uniques VALUES (1);
+INSERT INTO guarded VALUES (1);
+CREATE TABLE growing (id int, pad text);
+CREATE TABLE logs (id int, pad text) PARTITION BY RANGE (id);
+CREATE TABLE logs_1 PARTITION OF logs FOR VALUES FROM (1) TO (7000) WITH (fillfactor = 10);
+CREATE TABLE logs_2 PARTITION OF logs DEFAULT WITH (fillfactor = 10);
+INSERT INTO logs $sparse;
+SQL
+query($source, "ALTER TABLE $_ REPLICA IDENTITY FULL") foreach qw(visits uniques logs logs_1 logs_2);
+query($relay, 'CREATE DATABASE older');
+like(($relay->psql('older', q(CREATE EXTENSION transactional_kafka VERSION '1.6';
+	CALL kafka.create_relay('au', '', options => '{"store": "auto"}'))))[2], qr/needs version 1.7/,
+	'an older catalog refuses "auto"');
+start_relay();
+visit();
+start_pipeline();
+visit();
+is(list_stored(), 'growing guarded visits', 'only the small tables without ranges are stored');
+is(join(', ', map { list_ids($_) } qw(visits orders uniques guarded logs)), "@{[ 1 .. $visits ]}, 1, 1, 1, ",
+	'each row of the stored tables and of those with ranges arrives once');
+is(list_warnings(), 'logs rows_missing', 'a table whose partitions exceed the limit together gets a warning');
+is(query($source, q(SELECT sum(seq_tup_read) FROM pg_stat_user_tables WHERE relname ~ '^logs')), 0,
+	'the large table is not read');
+
+$writer->('BEGIN; SELECT pg_current_xact_id()');
+query($source, 'BEGIN; CREATE TABLE links AS SELECT generate_series(1, 3) AS id; '
+	  . 'ALTER TABLE links REPLICA IDENTITY FULL; COMMIT');
+relay_becomes($relay, qr/^copying\|it waits for the open transaction of process/, 'a new table waits for a transaction');
+query($source, 'INSERT INTO links VALUES (4); INSERT INTO orders VALUES (2)');
+query($relay, q(SELECT kafka.resync('au', 'uniques')));
+wait_until { list_ids('orders') eq '1 2' && list_ids('uniques') eq '1 1' } 'a change and a snapshot of other tables';
+is(list_ids('links'), '4', 'changes and snapshots of other tables go on while the copy waits');
+$relay->restart;
+query($source, 'INSERT INTO links VALUES (5)');
+$writer->('COMMIT');
+is(list_stored(), 'growing guarded links visits', 'the new table is stored');
+is(list_ids('links'), '1 2 3 4 5', 'its rows arrive once, beside a writer and over a restart');
+
+query($relay, 'ALTER TABLE growing SET (fillfactor = 10)');
+query($source, "INSERT INTO growing $sparse");
+wait_until { query($relay, q(SELECT NOT keeps_rows AND pg_relation_size('growing') = 0 FROM kafka.relay_table
+	WHERE "table" = 'growing'::regclass)) eq 't' } 'the copy to be emptied';
+query($source, 'TRUNCATE growing; ALTER TABLE growing ADD note text');
+is(list_stored(), 'guarded links visits', 'a table that has outgrown the limit stays unstored');
+
+query($source, 'ALTER TABLE links ADD PRIMARY KEY (id)');
+query($source, 'ALTER TABLE orders DROP CONSTRAINT orders_pkey, REPLICA IDENTITY FULL');
+is(list_stored(), 'guarded orders visits', 'the modes follow a new key and a lost one');
+is(query($relay, 'SELECT count(*) FROM orders'), 2, 'the copy of the table without its key is filled');
+query($relay, q(SELECT kafka.dismiss_warnings('au', t) FROM unnest('{links, orders}'::regclass[]) t));
+
+lose_relay($relay, $source);
+visit();
+$relay = new_relay('successor');
+start_relay();
+start_pipeline();
+visit();
+is(list_stored(), 'growing guarded orders visits', 'a successor chooses the stored tables anew');
+is(list_ids('visits'), "@{[ 1 .. $visits ]}", 'an adoption repeats no row');
+is(query($relay, 'SELECT count(*) FROM visits'), $visits, "the successor's copy is complete");
+
+follow_warning_hint($relay, 'logs', 'rows_missing', [qr/alter_relay/, qr/wait_for_relay/, qr/resync/]);
+is(list_stored(), 'growing guarded logs logs_1 logs_2 orders visits', 'the hint adds the large table to "auto"');
+is(list_ids('logs'), "@{[ 1 .. 13000 ]}", 'the hint sends the rows of the large table');
+
+is(set_store('false') . list_stored(), '', 'false ends "auto"');
+is(set_store('"auto"') . list_stored(), 'growing guarded orders visits', '"auto" stores the small tables again');
+is(query($relay, 'SELECT count(*) FROM visits') . ' ' . list_ids('visits'), "$visits @{[ 1 .. $visits ]}",
+	'a change of the option fills the copy, and sends no row again');
+
+done_testing();
