@@ -70,13 +70,14 @@ tk_has_sent_placeholder(Oid relid)
 										  TK_CELL("kind", CharGetDatum('p')))) != NULL;
 }
 
+/* Each digest of a key leads to the 24 characters of the row's digest, followed by the number of such rows. */
 const char *
 tk_list_streamed_rows(const TkSummedTable *table)
 {
 	if (table->columns == NIL)
 		return NULL;
-	return tk_text_at(tk_relay_query(psprintf("SELECT json_object_agg(k, r) FROM (SELECT %s, %s FROM ONLY %s "
-											  "LIMIT " ROWS_MAX ") t (k, r)", make_key_digest(table),
+	return tk_text_at(tk_relay_query(psprintf("SELECT json_object_agg(k, r || n) FROM (SELECT %s, %s, count(*) "
+											  "FROM ONLY %s GROUP BY 1, 2 LIMIT " ROWS_MAX ") t (k, r, n)", make_key_digest(table),
 											  make_digest(table->columns), tk_qualified_name(table->copy)),
 									 TK_NO_ARGS), 0, 0);
 }
@@ -211,13 +212,15 @@ tk_spare_noted_rows(Oid relid)
 		(void) tk_run_subtransaction(write_again, &places);
 }
 
-/* A row that has a twin may be an older one. */
+/* Of equal rows, as many are spared as the stream has sent. */
 bool
 tk_spare_streamed_rows(const TkSummedTable *table, const char *streamed)
 {
-	const char *find = psprintf("SELECT CASE count(*) WHEN 1 THEN min(ctid) END, %1$u, "
-								"count(*) OVER () = (SELECT count(*) FROM jsonb_object_keys($1::jsonb)) FROM ONLY %2$s "
-								"WHERE CASE WHEN $1::jsonb ? %3$s THEN $1::jsonb ->> %3$s = %4$s END GROUP BY %3$s",
+	const char *find = psprintf("SELECT place, %1$u, count(*) OVER () = "
+								"(SELECT sum(substr(value, 25)::bigint) FROM jsonb_each_text($1::jsonb)) "
+								"FROM (SELECT ctid, %3$s, row_number() OVER (PARTITION BY %3$s) FROM ONLY %2$s "
+								"WHERE CASE WHEN $1::jsonb ? %3$s THEN left($1::jsonb ->> %3$s, 24) = %4$s END) "
+								"t (place, k, n) WHERE n <= substr($1::jsonb ->> k, 25)::bigint",
 								table->copy, tk_qualified_name(table->copy), make_key_digest(table),
 								make_digest(table->columns));
 	TkTextRows	places = tk_relay_query(find, TK_ARGS(streamed));

@@ -64,6 +64,7 @@ CREATE TABLE logs (id int, pad text) PARTITION BY RANGE (id);
 CREATE TABLE logs_1 PARTITION OF logs FOR VALUES FROM (1) TO (7000) WITH (fillfactor = 10);
 CREATE TABLE logs_2 PARTITION OF logs DEFAULT WITH (fillfactor = 10);
 INSERT INTO logs $sparse;
+DELETE FROM logs WHERE id > 3;
 SQL
 query($source, "ALTER TABLE $_ REPLICA IDENTITY FULL") foreach qw(visits uniques logs logs_1 logs_2);
 query($relay, 'CREATE DATABASE older');
@@ -78,8 +79,6 @@ is(list_stored(), 'growing guarded visits', 'only the small tables without range
 is(join(', ', map { list_ids($_) } qw(visits orders uniques guarded logs)), "@{[ 1 .. $visits ]}, 1, 1, 1, ",
 	'each row of the stored tables and of those with ranges arrives once');
 is(list_warnings(), 'logs rows_missing', 'a table whose partitions exceed the limit together gets a warning');
-is(query($source, q(SELECT sum(seq_tup_read) FROM pg_stat_user_tables WHERE relname ~ '^logs')), 0,
-	'the large table is not read');
 
 $writer->('BEGIN; SELECT pg_current_xact_id()');
 query($source, 'BEGIN; CREATE TABLE links AS SELECT generate_series(1, 3) AS id; '
@@ -90,10 +89,10 @@ query($relay, q(SELECT kafka.resync('au', 'uniques')));
 wait_until { list_ids('orders') eq '1 2' && list_ids('uniques') eq '1 1' } 'a change and a snapshot of other tables';
 is(list_ids('links'), '4', 'changes and snapshots of other tables go on while the copy waits');
 $relay->restart;
-query($source, 'INSERT INTO links VALUES (5)');
+query($source, 'INSERT INTO links VALUES (3), (4), (5)');
 $writer->('COMMIT');
 is(list_stored(), 'growing guarded links visits', 'the new table is stored');
-is(list_ids('links'), '1 2 3 4 5', 'its rows arrive once, beside a writer and over a restart');
+is(list_ids('links'), '1 2 3 3 4 4 5', 'its rows arrive once, also equal ones, beside a writer and over a restart');
 
 query($relay, 'ALTER TABLE growing SET (fillfactor = 10)');
 query($source, "INSERT INTO growing $sparse");
@@ -102,13 +101,15 @@ wait_until { query($relay, q(SELECT NOT keeps_rows AND pg_relation_size('growing
 query($source, 'TRUNCATE growing; ALTER TABLE growing ADD note text');
 is(list_stored(), 'guarded links visits', 'a table that has outgrown the limit stays unstored');
 
-query($source, 'ALTER TABLE links ADD PRIMARY KEY (id)');
+query($source, 'DELETE FROM links WHERE id IN (3, 4); ALTER TABLE links ADD PRIMARY KEY (id)');
 query($source, 'ALTER TABLE orders DROP CONSTRAINT orders_pkey, REPLICA IDENTITY FULL');
 is(list_stored(), 'guarded orders visits', 'the modes follow a new key and a lost one');
 is(query($relay, 'SELECT count(*) FROM orders'), 2, 'the copy of the table without its key is filled');
 query($relay, q(SELECT kafka.dismiss_warnings('au', t) FROM unnest('{links, orders}'::regclass[]) t));
 
 lose_relay($relay, $source);
+is(query($source, q(SELECT sum(seq_tup_read) FROM pg_stat_user_tables WHERE relname ~ '^logs')), 13000,
+	'only the DELETE has read the large table');
 visit();
 $relay = new_relay('successor');
 start_relay();
@@ -118,9 +119,9 @@ is(list_stored(), 'growing guarded orders visits', 'a successor chooses the stor
 is(list_ids('visits'), "@{[ 1 .. $visits ]}", 'an adoption repeats no row');
 is(query($relay, 'SELECT count(*) FROM visits'), $visits, "the successor's copy is complete");
 
-follow_warning_hint($relay, 'logs', 'rows_missing', [qr/alter_relay/, qr/wait_for_relay/, qr/resync/]);
+follow_warning_hint($relay, 'logs', 'rows_missing', [ qr/alter_relay/, qr/wait_for_relay/, qr/resync/ ]);
 is(list_stored(), 'growing guarded logs logs_1 logs_2 orders visits', 'the hint adds the large table to "auto"');
-is(list_ids('logs'), "@{[ 1 .. 13000 ]}", 'the hint sends the rows of the large table');
+is(list_ids('logs'), '1 2 3', 'the hint sends the rows of the large table');
 
 is(set_store('false') . list_stored(), '', 'false ends "auto"');
 is(set_store('"auto"') . list_stored(), 'growing guarded orders visits', '"auto" stores the small tables again');
