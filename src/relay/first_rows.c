@@ -77,9 +77,9 @@ tk_list_streamed_rows(const TkSummedTable *table)
 	if (table->columns == NIL)
 		return NULL;
 	return tk_text_at(tk_relay_query(psprintf("SELECT json_object_agg(k, r || n) FROM (SELECT %s, %s, count(*) "
-											  "FROM ONLY %s GROUP BY 1, 2 LIMIT " ROWS_MAX ") t (k, r, n)", make_key_digest(table),
-											  make_digest(table->columns), tk_qualified_name(table->copy)),
-									 TK_NO_ARGS), 0, 0);
+											  "FROM ONLY %s GROUP BY 1, 2 LIMIT " ROWS_MAX ") t (k, r, n)",
+											  make_key_digest(table), make_digest(table->columns),
+											  tk_qualified_name(table->copy)), TK_NO_ARGS), 0, 0);
 }
 
 /*

@@ -7,8 +7,8 @@
  * which may take hours.  While it does, its position can only come after the present end of the WAL, so the gate moves
  * there and the stream goes on.  The result is checked all the same.
  *
- * The supervisor supplies no rows during that wait, so a meeting can also be deferred.  Each further attempt waits twice
- * as long, because a source may always have a long transaction.
+ * The supervisor supplies no rows during that wait, so a meeting can also be deferred.  Each further attempt waits
+ * twice as long, because a source may always have a long transaction.
  */
 #include "postgres.h"
 

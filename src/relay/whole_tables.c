@@ -37,7 +37,8 @@
 /* With this mark tk_take_turn() leaves the awaited transaction in the relay's state. */
 #define MARK_POSTPONED \
 	"UPDATE kafka.relay_table SET retry_at = now() WHERE \"table\" = ANY (ARRAY(SELECT \"table\" " \
-	"FROM kafka.relay_table t WHERE doubt IS NOT NULL AND retry_at IS NULL AND " HAS_NO_RANGES " FOR UPDATE SKIP LOCKED))"
+	"FROM kafka.relay_table t WHERE doubt IS NOT NULL AND retry_at IS NULL AND " HAS_NO_RANGES \
+	" FOR UPDATE SKIP LOCKED))"
 
 #define DIGEST_OF(table) "(SELECT string_agg(d ->> 'digest', '') FROM kafka_relay_NAME.describe_table(" table ") d)"
 

@@ -147,7 +147,8 @@ COMMENT ON FUNCTION kafka.relay_refill(regclass) IS 'internal: has a copy filled
 -- Runs at each heartbeat.  The new number of doubts makes the reads void that are under way.  A table with a doubt gets
 -- its warning first, and is filled afterwards.  But if "auto" stores a table whose first rows are still to come, it
 -- gets a first copy, because the source could not supply its snapshot.  That copy would repeat an outbox's events.
-CREATE FUNCTION kafka.relay_follow_store() RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+CREATE FUNCTION kafka.relay_follow_store() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	t kafka.relay_table;
 	is_first boolean;

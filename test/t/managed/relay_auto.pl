@@ -67,10 +67,6 @@ INSERT INTO logs $sparse;
 DELETE FROM logs WHERE id > 3;
 SQL
 query($source, "ALTER TABLE $_ REPLICA IDENTITY FULL") foreach qw(visits uniques logs logs_1 logs_2);
-query($relay, 'CREATE DATABASE older');
-like(($relay->psql('older', q(CREATE EXTENSION transactional_kafka VERSION '1.6';
-	CALL kafka.create_relay('au', '', options => '{"store": "auto"}'))))[2], qr/needs version 1.7/,
-	'an older catalog refuses "auto"');
 start_relay();
 visit();
 start_pipeline();
@@ -83,7 +79,8 @@ is(list_warnings(), 'logs rows_missing', 'a table whose partitions exceed the li
 $writer->('BEGIN; SELECT pg_current_xact_id()');
 query($source, 'BEGIN; CREATE TABLE links AS SELECT generate_series(1, 3) AS id; '
 	  . 'ALTER TABLE links REPLICA IDENTITY FULL; COMMIT');
-relay_becomes($relay, qr/^copying\|it waits for the open transaction of process/, 'a new table waits for a transaction');
+relay_becomes($relay, qr/^copying\|it waits for the open transaction of process/,
+	'a new table waits for a transaction');
 query($source, 'INSERT INTO links VALUES (4); INSERT INTO orders VALUES (2)');
 query($relay, q(SELECT kafka.resync('au', 'uniques')));
 wait_until { list_ids('orders') eq '1 2' && list_ids('uniques') eq '1 1' } 'a change and a snapshot of other tables';
@@ -127,5 +124,53 @@ is(set_store('false') . list_stored(), '', 'false ends "auto"');
 is(set_store('"auto"') . list_stored(), 'growing guarded orders visits', '"auto" stores the small tables again');
 is(query($relay, 'SELECT count(*) FROM visits') . ' ' . list_ids('visits'), "$visits @{[ 1 .. $visits ]}",
 	'a change of the option fills the copy, and sends no row again');
+
+if (is_check_all())
+{
+	query($relay, 'CREATE DATABASE older');
+	like(($relay->psql('older', q(CREATE EXTENSION transactional_kafka VERSION '1.6';
+		CALL kafka.create_relay('au', '', options => '{"store": "auto"}'))))[2], qr/needs version 1.7/,
+		'an older catalog refuses "auto"');
+
+	query($source, 'DROP TABLE logs');
+	is(set_store('true') . list_stored(), 'growing guarded links orders uniques visits', 'true stores all tables');
+	my $file = query($relay, q(SELECT pg_relation_filenode('guarded')));
+	is(set_store('"auto"') . list_stored(), 'growing guarded orders visits', '"auto" empties the tables with ranges');
+	is(query($relay, q(SELECT pg_relation_filenode('guarded'))), $file, '"auto" keeps the copy of a small table');
+
+	query($source, <<'SQL');
+BEGIN;
+CREATE SCHEMA aside;
+CREATE TABLE aside.tenants AS SELECT 1 AS id;
+ALTER TABLE aside.tenants ADD PRIMARY KEY (id), OWNER TO app, ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
+CREATE TABLE days (id int) PARTITION BY LIST (id);
+CREATE TABLE days_1 PARTITION OF days FOR VALUES IN (1);
+CREATE TABLE aside.days_2 AS SELECT 2 AS id;
+ALTER TABLE days REPLICA IDENTITY FULL;
+ALTER TABLE days_1 REPLICA IDENTITY FULL;
+ALTER TABLE aside.days_2 REPLICA IDENTITY FULL;
+INSERT INTO days VALUES (1);
+COMMIT;
+ALTER TABLE aside.tenants SET SCHEMA public;
+ALTER TABLE days ATTACH PARTITION aside.days_2 DEFAULT;
+SQL
+	is(list_stored(), 'aside.days_2 days days_1 growing guarded orders tenants visits', 'later tables get their modes');
+	is(list_ids('tenants') . ', ' . list_ids('days'), '1, 1 2', 'later tables get their existing rows once');
+
+	query($source, "CREATE TABLE part_$_ WITH (fillfactor = 10) AS $sparse LIMIT 0") foreach 1, 2;
+	catch_up($relay);
+	query($relay, "ALTER TABLE part_$_ SET (fillfactor = 10)") foreach 1, 2;
+	query($source, "INSERT INTO part_$_ $sparse LIMIT 6000 + 1000 * $_") foreach 1, 2;
+	wait_until { list_stored() !~ /part_2/ } 'the limit';
+	like(list_stored(), qr/part_1/, 'of two tables that exceed the limit together, only the larger one gives way');
+
+	$writer->('BEGIN; LOCK visits');
+	is(set_store(q("auto|public[.]links")), '', 'a pattern beside "auto" gets no warning');
+	query($source, 'CREATE TABLE tags AS SELECT 1 AS id');
+	wait_until { query($relay, q(SELECT count(*) FROM kafka.relay_table
+		WHERE description ->> 'name' = 'tags' AND source_bytes > 0)) } 'a size beside a locked table';
+	$writer->('COMMIT');
+	like(list_stored(), qr/links .*tags .*visits/, 'a locked table keeps its mode');
+}
 
 done_testing();
