@@ -116,17 +116,17 @@ is(list_stored(), 'growing guarded orders visits', 'a successor chooses the stor
 is(list_ids('visits'), "@{[ 1 .. $visits ]}", 'an adoption repeats no row');
 is(query($relay, 'SELECT count(*) FROM visits'), $visits, "the successor's copy is complete");
 
-follow_warning_hint($relay, 'logs', 'rows_missing', [ qr/alter_relay/, qr/wait_for_relay/, qr/resync/ ]);
-is(list_stored(), 'growing guarded logs logs_1 logs_2 orders visits', 'the hint adds the large table to "auto"');
-is(list_ids('logs'), '1 2 3', 'the hint sends the rows of the large table');
-
-is(set_store('false') . list_stored(), '', 'false ends "auto"');
-is(set_store('"auto"') . list_stored(), 'growing guarded orders visits', '"auto" stores the small tables again');
-is(query($relay, 'SELECT count(*) FROM visits') . ' ' . list_ids('visits'), "$visits @{[ 1 .. $visits ]}",
-	'a change of the option fills the copy, and sends no row again');
-
 if (is_check_all())
 {
+	follow_warning_hint($relay, 'logs', 'rows_missing', [ qr/alter_relay/, qr/wait_for_relay/, qr/resync/ ]);
+	is(list_stored(), 'growing guarded logs logs_1 logs_2 orders visits', 'the hint adds the large table to "auto"');
+	is(list_ids('logs'), '1 2 3', 'the hint sends the rows of the large table');
+
+	is(set_store('false') . list_stored(), '', 'false ends "auto"');
+	is(set_store('"auto"') . list_stored(), 'growing guarded orders visits', '"auto" stores the small tables again');
+	is(query($relay, 'SELECT count(*) FROM visits') . ' ' . list_ids('visits'), "$visits @{[ 1 .. $visits ]}",
+		'a change of the option fills the copy, and sends no row again');
+
 	query($relay, 'CREATE DATABASE older');
 	like(($relay->psql('older', q(CREATE EXTENSION transactional_kafka VERSION '1.6';
 		CALL kafka.create_relay('au', '', options => '{"store": "auto"}'))))[2], qr/needs version 1.7/,
