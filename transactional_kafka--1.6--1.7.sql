@@ -720,6 +720,27 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_compare_rows(regclass, jsonb, text[], bigint[]) IS
 'internal: compares rows of a copy with those of the source';
 
+CREATE FUNCTION kafka.relay_compare_ruled(p kafka.pipeline, root regclass, lost jsonb, own jsonb) RETURNS SETOF text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT format('had no option "%s"', option) FROM unnest('{where, columns}'::text[]) option
+	WHERE own ? option AND NOT lost ? option
+	UNION ALL
+	SELECT format('had %s option "%s"', CASE WHEN lost ? option THEN 'another' ELSE 'no' END, option)
+	FROM unnest('{auto_delete, ignore_warnings}'::text[]) option
+	WHERE own ? option AND own -> option IS DISTINCT FROM lost -> option
+	UNION ALL
+	SELECT format('did not hide column "%s" in this way', h.name)
+	FROM kafka.pipeline_table o, jsonb_to_recordset(own -> 'hidden') h (number integer, name text, mask jsonb)
+	WHERE o.pipeline_id = p.pipeline_id AND o."table" = root
+		AND (o.options -> 'mask' ? h.name OR o.options #> '{columns, except}' ? h.name
+			OR h.name = ANY (regexp_split_to_array(o.options #>> '{columns, except}', ' *, *')))
+		AND NOT EXISTS (SELECT FROM jsonb_to_recordset(lost -> 'hidden') l (number integer, name text, mask jsonb)
+			WHERE l.mask = h.mask AND (l.name = h.name OR (l.number, lost -> 'oid') = (h.number, own -> 'oid')))
+$$;
+COMMENT ON FUNCTION kafka.relay_compare_ruled(kafka.pipeline, regclass, jsonb, jsonb) IS
+'internal: names the options that table_rules has added';
+REVOKE ALL ON FUNCTION kafka.relay_compare_ruled(kafka.pipeline, regclass, jsonb, jsonb) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_conclude_read(copy regclass, outcome jsonb, notes text[], differing text[], suspects text[])
 RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
 SET jit = off SET enable_seqscan = off AS $$
@@ -1144,6 +1165,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 		UNION ALL
 		SELECT kafka.relay_compare_options(lost -> 'options', own -> 'options', edition) FROM noted WHERE is_current
 		UNION ALL
+		SELECT kafka.relay_compare_ruled(p, root, lost, own) WHERE is_current AND p.options ? 'table_rules'
+		UNION ALL
 		SELECT format('had the topic %s', lost -> 'topic')
 		WHERE is_current AND own -> 'name' = lost -> 'name' AND own -> 'topic' <> lost -> 'topic') d (difference)
 	UNION
@@ -1249,7 +1272,8 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 		tombstones, topic_prefix, transaction_metadata, unknown_types}'::text[]), 1
 	UNION ALL
 	SELECT unnest(
-		'{children, partitions, skip_unchanged, topic_delimiter, topic_rules, watermark_interval}'::text[]), 2
+		'{children, partitions, skip_unchanged, table_rules, topic_delimiter, topic_rules,
+		watermark_interval}'::text[]), 2
 $$;
 COMMENT ON FUNCTION kafka.relay_list_shared_options() IS 'internal: the options that a successor must have too';
 REVOKE ALL ON FUNCTION kafka.relay_list_shared_options() FROM PUBLIC;
@@ -1379,6 +1403,26 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_note_sizes(jsonb) IS 'internal: stores the sizes of tables at the source';
 REVOKE ALL ON FUNCTION kafka.relay_note_sizes(jsonb) FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka.relay_note_tables(p kafka.pipeline) RETURNS SETOF jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH hidden AS (
+		SELECT "table", jsonb_object_agg("column", coalesce(mask, '"omit"')) AS masks FROM kafka.published_masks()
+		WHERE pipeline = p.name AND sent_as <> 'clear' AND decided_by NOT IN ('outbox', 'missing_type') GROUP BY 1)
+	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'table', 'oid', t.source_oid::bigint, 'name', "table"::text,
+		'topic', s.topic, 'where', md5(coalesce(pg_get_expr(s.filter, "table"), o.options ->> 'where')),
+		'columns', nullif(jsonb_typeof(o.options -> 'columns') = 'array', false),
+		'options', kafka.relay_digest_options(o.options),
+		'auto_delete', o.options -> 'auto_delete', 'ignore_warnings', o.options -> 'ignore_warnings',
+		'hidden', (
+			SELECT jsonb_agg(jsonb_build_object('number', number, 'name', name, 'mask', masks -> name))
+			FROM jsonb_to_recordset(t.description -> 'columns') c (number integer, name text)
+			WHERE masks IS NOT NULL AND masks ? name)))
+	FROM kafka.published() s JOIN kafka.relay_table t USING ("table") LEFT JOIN hidden USING ("table")
+		LEFT JOIN kafka.pipeline_table o USING (pipeline_id, "table")
+	WHERE pipeline_id = p.pipeline_id
+$$;
+COMMENT ON FUNCTION kafka.relay_note_tables(kafka.pipeline) IS 'internal: the notes on what a pipeline hides';
 
 CREATE FUNCTION kafka.relay_release(subscription oid) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$

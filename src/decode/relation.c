@@ -38,6 +38,7 @@
 #include "server/table/table_key.h"
 #include "server/table/table_shape.h"
 #include "server/table/value_modes.h"
+#include "sql/tables/selection.h"
 
 typedef struct Entry Entry;
 
@@ -156,8 +157,10 @@ find_wanted(const TkRelation *relation)
 	/* The rows of an outbox are events, and only INSERT makes one. */
 	if (relation->outbox.routed)
 		return TK_OP_INSERT;
+
+	/* CREATE TABLE AS writes its rows before the table gets the mark that its rule doesn't fit. */
 	if (tk_pipeline->definition->publication != NULL)
-		return wanted;
+		return entry != NULL && tk_has_unknown_selection(entry) ? 0 : wanted;
 	return entry != NULL ? wanted | ~entry->published : ~0;
 }
 

@@ -82,6 +82,28 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_compare_options(jsonb, jsonb, integer) IS 'internal: names the options that differ';
 
+-- Names the options that table_rules may have added to those of the lost pipeline's table.  Without rules only the
+-- user can have added them, on purpose.  "lost" and "own" are notes on the table.
+CREATE FUNCTION kafka.relay_compare_ruled(p kafka.pipeline, root regclass, lost jsonb, own jsonb) RETURNS SETOF text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT format('had no option "%s"', option) FROM unnest('{where, columns}'::text[]) option
+	WHERE own ? option AND NOT lost ? option
+	UNION ALL
+	SELECT format('had %s option "%s"', CASE WHEN lost ? option THEN 'another' ELSE 'no' END, option)
+	FROM unnest('{auto_delete, ignore_warnings}'::text[]) option
+	WHERE own ? option AND own -> option IS DISTINCT FROM lost -> option
+	UNION ALL
+	SELECT format('did not hide column "%s" in this way', h.name)
+	FROM kafka.pipeline_table o, jsonb_to_recordset(own -> 'hidden') h (number integer, name text, mask jsonb)
+	WHERE o.pipeline_id = p.pipeline_id AND o."table" = root
+		AND (o.options -> 'mask' ? h.name OR o.options #> '{columns, except}' ? h.name
+			OR h.name = ANY (regexp_split_to_array(o.options #>> '{columns, except}', ' *, *')))
+		AND NOT EXISTS (SELECT FROM jsonb_to_recordset(lost -> 'hidden') l (number integer, name text, mask jsonb)
+			WHERE l.mask = h.mask AND (l.name = h.name OR (l.number, lost -> 'oid') = (h.number, own -> 'oid')))
+$$;
+COMMENT ON FUNCTION kafka.relay_compare_ruled(kafka.pipeline, regclass, jsonb, jsonb) IS
+'internal: names the options that table_rules has added';
+
 -- Returns in what a pipeline differs from the lost one, so that it might reveal rows, lose changes or write other
 -- records.
 CREATE FUNCTION kafka.relay_list_differences(p kafka.pipeline) RETURNS SETOF text
@@ -103,6 +125,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 			AND own -> option IS DISTINCT FROM lost -> option
 		UNION ALL
 		SELECT kafka.relay_compare_options(lost -> 'options', own -> 'options', edition) FROM noted WHERE is_current
+		UNION ALL
+		SELECT kafka.relay_compare_ruled(p, root, lost, own) WHERE is_current AND p.options ? 'table_rules'
 		UNION ALL
 		SELECT format('had the topic %s', lost -> 'topic')
 		WHERE is_current AND own -> 'name' = lost -> 'name' AND own -> 'topic' <> lost -> 'topic') d (difference)

@@ -31,7 +31,8 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 		tombstones, topic_prefix, transaction_metadata, unknown_types}'::text[]), 1
 	UNION ALL
 	SELECT unnest(
-		'{children, partitions, skip_unchanged, topic_delimiter, topic_rules, watermark_interval}'::text[]), 2
+		'{children, partitions, skip_unchanged, table_rules, topic_delimiter, topic_rules,
+		watermark_interval}'::text[]), 2
 $$;
 COMMENT ON FUNCTION kafka.relay_list_shared_options() IS 'internal: the options that a successor must have too';
 
@@ -51,6 +52,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		'topic', s.topic, 'where', md5(coalesce(pg_get_expr(s.filter, "table"), o.options ->> 'where')),
 		'columns', nullif(jsonb_typeof(o.options -> 'columns') = 'array', false),
 		'options', kafka.relay_digest_options(o.options),
+		'auto_delete', o.options -> 'auto_delete', 'ignore_warnings', o.options -> 'ignore_warnings',
 		'hidden', (
 			SELECT jsonb_agg(jsonb_build_object('number', number, 'name', name, 'mask', masks -> name))
 			FROM jsonb_to_recordset(t.description -> 'columns') c (number integer, name text)

@@ -91,6 +91,9 @@ typedef enum TkWarningKind
  */
 #define TK_ONLY_REWRITTEN list_make1_oid(InvalidOid)
 
+/* A reason with these words quotes a rule, which is not for every role that runs DDL. */
+#define TK_BY_TABLE_RULE "table_rules gives it the options"
+
 typedef struct TkWarning
 {
 	TkWarningKind kind;

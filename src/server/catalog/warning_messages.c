@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
@@ -77,6 +78,7 @@ static bool
 is_stored(Message *message)
 {
 	const TkRow *newest = NULL;
+	const TkRow *pipeline;
 	ListCell   *lc;
 
 	if (!OidIsValid(tk_own_table("warning")))
@@ -90,10 +92,17 @@ is_stored(Message *message)
 			 DatumGetTimestampTz(tk_get_value(row, "latest")) > DatumGetTimestampTz(tk_get_value(newest, "latest"))))
 			newest = row;
 	}
-	if (newest == NULL || tk_find_row("pipeline", TK_CELLS(TK_OF_PIPELINE(message->pipeline_id))) == NULL)
+	pipeline = tk_find_row("pipeline", TK_CELLS(TK_OF_PIPELINE(message->pipeline_id)));
+	if (newest == NULL || pipeline == NULL)
 		return false;
 	message->reason = tk_get_text(newest, "reason");
 	message->hint = tk_get_text(newest, "hint");
+	if (strstr(message->reason, TK_BY_TABLE_RULE) != NULL &&
+		!has_privs_of_role(GetUserId(), DatumGetObjectId(tk_get_value(pipeline, "owner"))))
+	{
+		message->reason = psprintf("table %s can't be sent as it is", tk_qualified_name(message->table));
+		message->hint = "The pipeline's owner finds the cause in the view kafka.warnings.";
+	}
 	return true;
 }
 

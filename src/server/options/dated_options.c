@@ -45,6 +45,7 @@ typedef struct Holders
 	List	   *parents;		/* these have the option children, and have not left */
 	List	   *routed;			/* these have the option topic or outbox */
 	List	   *naming;			/* these have the option key, partition_by or route */
+	List	   *waiting;		/* these have the unknown selection, and have not left */
 } Holders;
 
 static Oid	catalog = InvalidOid;	/* kafka.pipeline_table, when it was last read */
@@ -89,6 +90,9 @@ add_holder(Holders *holders, int32 pipeline_id, Oid relid, Jsonb *options, bool 
 		holder->options = DatumGetJsonbPCopy(JsonbPGetDatum(options));
 		holders->naming = lappend(holders->naming, holder);
 	}
+	if (options != NULL && !has_left && tk_has_option(options, "where") &&
+		tk_has_same_option(options, tk_make_unknown_selection(), "where"))
+		holders->waiting = lappend(holders->waiting, holder);
 
 	/* tk_check_stored_masks() refuses "children" in options that are stored apart. */
 	if (options != NULL && !has_left && tk_has_option(options, "children") &&
@@ -240,6 +244,12 @@ List *
 tk_tables_with_masks(int32 pipeline_id)
 {
 	return list_tables(get_holders()->masking, pipeline_id, NULL, true);
+}
+
+List *
+tk_tables_awaiting_rules(int32 pipeline_id)
+{
+	return list_tables(get_holders()->waiting, pipeline_id, NULL, true);
 }
 
 List *

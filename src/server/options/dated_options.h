@@ -18,6 +18,9 @@ extern void tk_invalidate_dated_options(void);
 /* Has the table the option "children"?  With InvalidOid: has any table of the pipeline? */
 extern bool tk_sends_children(int32 pipeline_id, Oid relid);
 
+/* Only for a pipeline with a user's publication: returns the set of tables that table_rules keeps out. */
+extern List *tk_tables_awaiting_rules(int32 pipeline_id);
+
 /* Returns a copy of the table's option "topic", or NULL. */
 extern char *tk_dated_topic(int32 pipeline_id, Oid relid);
 

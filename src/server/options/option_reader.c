@@ -310,6 +310,23 @@ read_column_rules(const OptionSpec *specs, const JsonbValue *value, List **rules
 }
 
 static bool
+read_table_rules(const OptionSpec *specs, const JsonbValue *value, List **rules, const char *what)
+{
+	for (uint32 i = 0; is_array(value) && i < JsonContainerSize(value->val.binary.data); i++)
+	{
+		const JsonbValue *element = getIthJsonbValueFromContainer(value->val.binary.data, i);
+		TkTableRule *rule = palloc0(sizeof(TkTableRule));
+
+		if (is_object(element))
+			(void) tk_read_options(specs, element->val.binary.data, rule, psprintf("table rule %u of %s", i + 1, what));
+		if (rule->pattern == NULL || rule->options == NULL)
+			return false;
+		*rules = lappend(*rules, rule);
+	}
+	return is_array(value);
+}
+
+static bool
 read_outbox_parts(const JsonbValue *value, List **parts)
 {
 	if (!is_array(value))
@@ -495,6 +512,15 @@ read_value(const OptionSpec *spec, const JsonbValue *value, char *target, const 
 		case OPTION_RULE_MASK:
 			return read_rule_mask(value, field, what, misreadings) ? NULL :
 				"\"none\", \"hash\", \"omit\", {\"truncate\": 3} or {\"replace\": \"...\"}";
+		case OPTION_TABLE_RULES:
+			return read_table_rules(spec->members, value, field, what) ? NULL :
+				"an array of rules that each have a pattern and options, such as "
+				"[{\"pattern\": \"public[.]outbox\", \"options\": {\"route\": \"outbox\"}}]";
+		case OPTION_JSON:
+			if (!is_object(value))
+				return spec->expected;
+			*(Jsonb **) field = JsonbValueToJsonb(unconstify(JsonbValue *, value));
+			return NULL;
 		case OPTION_OBJECT:
 			if (!is_object(value))
 				return spec->expected;

@@ -34,6 +34,8 @@ typedef enum OptionKind
 	OPTION_MASKS,				/* List of TkMask */
 	OPTION_COLUMN_RULES,		/* List of TkColumnRule */
 	OPTION_RULE_MASK,			/* TkMask *, or NULL for "none" */
+	OPTION_TABLE_RULES,			/* List of TkTableRule */
+	OPTION_JSON,				/* Jsonb *: any object */
 	OPTION_OBJECT,				/* no field: its members have theirs in the same struct */
 	OPTION_OUTBOX,				/* TkOutboxOptions * */
 	OPTION_OUTBOX_PARTS			/* List of TkOutboxPart */
@@ -58,7 +60,7 @@ typedef struct OptionSpec
 	int64		max;			/* of a number, or of the length of a prefix or of additions */
 	const char *expected;		/* of flags, lists and objects: what the value must be, for messages */
 	size_t		second_offset;
-	const struct OptionSpec *members;	/* of OPTION_OBJECT, OPTION_OUTBOX and OPTION_COLUMN_RULES */
+	const struct OptionSpec *members;	/* of OPTION_OBJECT, OPTION_OUTBOX and the kinds of rules */
 } OptionSpec;
 
 /* Gives a zeroed struct the defaults of its table. */

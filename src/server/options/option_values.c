@@ -17,6 +17,12 @@ tk_no_options(void)
 	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{}")));
 }
 
+Jsonb *
+tk_make_unknown_selection(void)
+{
+	return DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("{\"where\": \"" TK_UNKNOWN_SELECTION "\"}")));
+}
+
 char *
 tk_format_options(Jsonb *options)
 {
@@ -53,6 +59,12 @@ tk_pick_option(Jsonb *options, const char *name, const char *new_name)
 	if (!tk_has_option(options, name))
 		return tk_no_options();
 	return tk_set_option(tk_no_options(), new_name, tk_get_option(options, name));
+}
+
+bool
+tk_has_same_option(Jsonb *a, Jsonb *b, const char *name)
+{
+	return compareJsonbContainers(&tk_pick_option(a, name, name)->root, &tk_pick_option(b, name, name)->root) == 0;
 }
 
 static int

@@ -47,6 +47,12 @@ static const OptionSpec rule_specs[] = {
 	{0}
 };
 
+static const OptionSpec table_rule_specs[] = {
+	{"pattern", OPTION_STRING, FIELD(TkTableRule, pattern)},
+	{"options", OPTION_JSON, FIELD(TkTableRule, options), EXPECTED("an object with options of a table")},
+	{0}
+};
+
 static const OptionSpec pipeline_specs[] = {
 	{"checkpoint_interval", OPTION_DURATION, PIPELINE(checkpoint_interval), -1, RANGE(0, INT_MAX)},
 	{"checkpoint_timeout", OPTION_DURATION, PIPELINE(checkpoint_timeout), 10 * 60 * 1000, RANGE(1000, INT_MAX)},
@@ -125,6 +131,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"exclude", OPTION_LIST, PIPELINE(exclude), PATTERNS},
 	{"expect", OPTION_LIST, PIPELINE(expect), PATTERNS},
 	{"column_rules", OPTION_COLUMN_RULES, PIPELINE(column_rules),.members = rule_specs},
+	{"table_rules", OPTION_TABLE_RULES, PIPELINE(table_rules),.members = table_rule_specs},
 	{"hosts", OPTION_LIST, PIPELINE(hosts), EXPECTED("a list of the names of hosts")},
 	{"toast", OPTION_WORD, PIPELINE(toast), TK_TOAST_DEFAULT,
 	{{"fetch", TK_TOAST_FETCH}, {"placeholder", TK_TOAST_PLACEHOLDER}}},
@@ -285,6 +292,13 @@ tk_check_pipeline_options(Jsonb *options, const char *what)
 	tk_check_patterns(alone.expect, "expect", what);
 	foreach(lc, alone.column_rules)
 		tk_check_patterns(list_make1(((TkColumnRule *) lfirst(lc))->pattern), "column_rules", what);
+	foreach(lc, alone.table_rules)
+	{
+		const TkTableRule *rule = (const TkTableRule *) lfirst(lc);
+
+		tk_check_patterns(list_make1(rule->pattern), "table_rules", what);
+		(void) tk_parse_table_options(rule->options, psprintf("table rule %d of %s", foreach_current_index(lc) + 1, what));
+	}
 	tk_check_topic_rules(alone.routing.naming.rules, what);
 	tk_check_hosts(alone.hosts, what);
 	if (!alone.any_origin)

@@ -134,6 +134,7 @@ typedef struct TkPipelineOptions
 	List	   *exclude;
 	List	   *expect;			/* … for those that give a warning if they are not sent */
 	List	   *column_rules;	/* of TkColumnRule */
+	List	   *table_rules;	/* of TkTableRule */
 	List	   *hosts;			/* of char *: the servers on which it may run; NIL: all */
 	TkToastMode toast;
 	bool		generated_columns;	/* stored generated columns are sent */

@@ -202,6 +202,23 @@ tk_rule_may_match(const TkColumnRule *rule, const char *table)
 	return !differs || strchr(rest, '|') != NULL;
 }
 
+const TkTableRule *
+tk_match_table_rules(const List *rules, const char *schema, const char *table)
+{
+	const char *name = psprintf("%s.%s", schema, table);
+	const ListCell *lc;
+
+	foreach(lc, rules)
+	{
+		TkColumnRule beginning = {.pattern = ((const TkTableRule *) lfirst(lc))->pattern};
+
+		if (tk_rule_may_match(&beginning, name) &&
+			name_matches(tk_join_patterns(list_make1(beginning.pattern)), schema, table))
+			return lfirst(lc);
+	}
+	return NULL;
+}
+
 bool
 tk_rule_matches(const TkColumnRule *rule, const char *table, const char *column)
 {

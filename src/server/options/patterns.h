@@ -29,6 +29,13 @@ typedef struct TkColumnRule
 	const TkMask *mask;			/* NULL: "none".  Its text is in UTF-8, and it has no column. */
 } TkColumnRule;
 
+/* An element of the option table_rules */
+typedef struct TkTableRule
+{
+	char	   *pattern;
+	Jsonb	   *options;		/* of a table; null stands for the default */
+} TkTableRule;
+
 /* Returns one expression that matches what any of these (char *) does. */
 extern text * tk_join_patterns(const List *patterns);
 
@@ -53,5 +60,8 @@ extern bool tk_selects_table(const TkPatterns *patterns, Oid relid);
 /* Does the rule match the column of a table, given as "schema.table"?  The first function is a cheap filter. */
 extern bool tk_rule_may_match(const TkColumnRule *rule, const char *table);
 extern bool tk_rule_matches(const TkColumnRule *rule, const char *table, const char *column);
+
+/* Returns the first TkTableRule that matches, or NULL. */
+extern const TkTableRule *tk_match_table_rules(const List *rules, const char *schema, const char *table);
 
 #endif							/* TK_PATTERNS_H */

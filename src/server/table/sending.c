@@ -15,6 +15,7 @@
 
 #include "server/catalog/members.h"
 #include "server/oids.h"
+#include "server/options/dated_options.h"
 #include "server/pg_compat.h"
 #include "server/table/children.h"
 #include "server/table/sending.h"
@@ -57,6 +58,12 @@ is_own_table(const TkScope *scope, Oid relid)
 		tk_is_member(RelationRelationId, relid);
 }
 
+bool
+tk_waits_for_rule(const TkDefinition *d, Oid relid)
+{
+	return d->publication != NULL && tk_oid_set_has(tk_tables_awaiting_rules(d->pipeline_id), relid);
+}
+
 TkSending
 tk_judge_table(const TkScope *scope, const TkTableFacts *table)
 {
@@ -86,7 +93,8 @@ tk_judge_table(const TkScope *scope, const TkTableFacts *table)
 	/* The pipeline's own publications have only tables that it wants. */
 	if (publications == NIL || (scope->d->publication != NULL && is_own_table(scope, root->relid)))
 		return sending;
-	if (scope->d->publication != NULL && !tk_selects_name(&scope->d->patterns, root->schema, root->name))
+	if (scope->d->publication != NULL && (!tk_selects_name(&scope->d->patterns, root->schema, root->name) ||
+										  tk_waits_for_rule(scope->d, root->relid)))
 		sending.fate = TK_TABLE_UNSELECTED;
 	else
 		sending.root = root->relid;

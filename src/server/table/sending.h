@@ -44,7 +44,7 @@ typedef enum TkTableFate
 	TK_TABLE_SPLIT,				/* it is partitioned, and each partition is published under its own name */
 	TK_TABLE_UNLOGGED,			/* the WAL lacks its rows */
 	TK_TABLE_UNPUBLISHED,		/* no publication has it, it is the extension's, or it is gone */
-	TK_TABLE_UNSELECTED			/* the patterns take it away from the user's publication */
+	TK_TABLE_UNSELECTED			/* the patterns or table_rules take it away from the user's publication */
 } TkTableFate;
 
 typedef struct TkSending
@@ -60,6 +60,9 @@ typedef struct TkSending
 } TkSending;
 
 extern TkSending tk_judge_table(const TkScope *scope, const TkTableFacts *table);
+
+/* Is a table of a user's publication kept out, because its rule in the option table_rules doesn't fit it? */
+extern bool tk_waits_for_rule(const TkDefinition *d, Oid relid);
 
 /* These three go by the current catalog.  The facts are NULL if the table is gone. */
 extern TkScope tk_load_scope(const TkDefinition *d);

@@ -62,6 +62,7 @@
 #include "sql/tables/masked.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
+#include "sql/tables/table_rules.h"
 #include "sql/tables/tables.h"
 #include "sql/takeover/start_point.h"
 #include "sql/warnings/compaction.h"
@@ -310,7 +311,7 @@ include_tables(const TkDefinition *d, List *tables, List *choices, Oid owner)
 
 	foreach(lc, tables)
 	{
-		Jsonb	   *options = tk_merge_options(tk_no_options(), tk_chosen_options(choices, lfirst_oid(lc)));
+		Jsonb	   *options = tk_add_ruled_options(d, lfirst_oid(lc), tk_chosen_options(choices, lfirst_oid(lc)));
 
 		tk_include_table(d, lfirst_oid(lc), options, owner);
 		if (tk_is_keyless_and_compacted(d, lfirst_oid(lc), options))
@@ -419,6 +420,7 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 		tk_publish_generated(d->pipeline_id, true);
 	tk_check_routing(d, tk_parse_pipeline_options(options, psprintf("pipeline \"%s\"", name)));
 	tk_check_column_rules(d);
+	tk_check_table_rules(d);
 	tk_store_dated_rules(d);
 	include_tables(d, chosen_tables(d, tables, choices), choices, owner);
 	tk_apply_patterns(NULL, d);
@@ -623,7 +625,7 @@ create_pipeline(FunctionCallInfo fcinfo)
 	tk_begin_privileged(&saved);
 	d = insert_definition(name, owner, server_name, server, publication, publication_oid, raw_options,
 						  tables, choices);
-	if (options->include != NIL || options->expect != NIL)
+	if (options->include != NIL || options->expect != NIL || options->table_rules != NIL)
 		tk_note_redefinition(NULL, d);
 	if (publication != NULL)
 		warn_of_publication(d);
@@ -777,10 +779,12 @@ tk_await_definition(const char *name)
 	(void) tk_run_subtransaction(lock_and_give_up, unconstify(char *, name));
 }
 
+/* New table_rules count too, because they may let a waiting table join. */
 static bool
 changes_patterns(Jsonb *change)
 {
-	return tk_has_option(change, "include") || tk_has_option(change, "exclude") || tk_has_option(change, "expect");
+	return tk_has_option(change, "include") || tk_has_option(change, "exclude") || tk_has_option(change, "expect") ||
+		tk_has_option(change, "table_rules");
 }
 
 /* The set of tables whose publications have to change if the pipeline's options change like this */
@@ -897,6 +901,7 @@ follow_column_rules(const TkDefinition *old, const TkDefinition *d)
 	tk_check_column_rules(d);
 	tk_store_dated_rules(d);
 	tk_tighten_kept_masks(old, d);
+	tk_tighten_ruled_masks(old, d);
 	tk_prefer_stricter_rules(d, tk_tables_above_and_below(tk_tables_with_masks(d->pipeline_id)), tk_rules_of(old));
 	foreach(lc, tk_find_sent_tables(d, tk_find_warned_tables(d, TK_WARNING_BIT(TK_WARNING_NOT_SENT))))
 	{
@@ -978,12 +983,14 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	old = d;
 	d = tk_with_options(old, merged);
 	tk_check_routing(d, after);
+	if (tk_has_option(change, "table_rules"))
+		tk_check_table_rules(d);
 	if (tk_has_option(change, "column_rules"))
 		follow_column_rules(old, d);
 	if (changes_patterns(change) || after->follow_name != before->follow_name ||
 		(after->operations != before->operations && (after->include != NIL || after->follow_name)))
 		tk_note_redefinition(old, d);
-	if (tk_has_option(change, "follow"))
+	if (tk_has_option(change, "follow") || tk_has_option(change, "table_rules"))
 		tk_follow_waiting_tables(d);
 	if (changes_patterns(change))
 		tk_apply_patterns(old, d);

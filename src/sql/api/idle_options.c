@@ -18,6 +18,7 @@
 #include "utils/rel.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/proposals.h"
 #include "server/catalog/relay_copies.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
@@ -38,6 +39,7 @@
 #include "sql/api/idle_options.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/tables/publications.h"
+#include "sql/tables/table_rules.h"
 #include "sql/warnings/compaction.h"
 
 /* What a rule looks at */
@@ -622,6 +624,49 @@ advise_on_column_rules(const TkPlannedPipeline *pipeline)
 	tk_review_patterns(pipeline->report, "option column_rules", patterns, list_ruled_columns(pipeline));
 }
 
+/* Returns the change after which a sent table has the options of its rule.  It is empty if the table has them. */
+static Jsonb *
+find_unapplied_options(const TkDefinition *d, const TkTableEntry *entry)
+{
+	Jsonb	   *change = tk_add_ruled_options(d, entry->relid, tk_no_options());
+	ListCell   *lc;
+
+	if (tk_has_option(change, "mask"))
+		change = tk_set_option(change, "mask",
+							   tk_merge_options(tk_get_option(entry->options, "mask"), tk_get_option(change, "mask")));
+	foreach(lc, tk_list_option_names(change))
+	{
+		if (tk_has_same_option(change, entry->options, lfirst(lc)))
+			change = tk_remove_option(change, lfirst(lc));
+	}
+	return change;
+}
+
+/* A rule changes no table that is sent already, although its author may expect that. */
+static void
+advise_on_table_rules(const TkPlannedPipeline *pipeline)
+{
+	const TkDefinition *d = &pipeline->d;
+	List	   *patterns = NIL;
+	ListCell   *lc;
+
+	foreach(lc, pipeline->tables)
+	{
+		const TkSentTable *table = ((const TkPlannedTable *) lfirst(lc))->sent;
+		Jsonb	   *change = find_unapplied_options(d, table->entry);
+
+		if (JB_ROOT_COUNT(change) > 0 && (pipeline->existing == NULL || tk_publishes_table(table->d, table->relid)))
+			(void) tk_report_row(pipeline->report, "option table_rules", TK_CHECK_OK,
+								 psprintf("the pattern \"%s\" matches table %s, which is sent with other options",
+										  tk_find_table_rule(d, table->relid)->pattern, tk_qualified_name(table->relid)),
+								 psprintf("A rule applies only when a table joins. If the table is to follow it, %s.",
+										  tk_propose_table_options(d, table->relid, tk_format_options(change))));
+	}
+	foreach(lc, pipeline->options->table_rules)
+		patterns = lappend(patterns, ((const TkTableRule *) lfirst(lc))->pattern);
+	advise_on_patterns(pipeline, "table_rules", patterns);
+}
+
 static void
 advise_on_names(const TkPlannedPipeline *pipeline)
 {
@@ -633,6 +678,8 @@ advise_on_names(const TkPlannedPipeline *pipeline)
 	advise_on_patterns(pipeline, "expect", pipeline->options->expect);
 	if (pipeline->options->column_rules != NIL && tk_has_option(pipeline->given, "column_rules"))
 		advise_on_column_rules(pipeline);
+	if (pipeline->options->table_rules != NIL && tk_has_option(pipeline->given, "table_rules"))
+		advise_on_table_rules(pipeline);
 }
 
 /* A table that the patterns want may join only later, as when it is busy. */
@@ -645,7 +692,7 @@ review_call(void *arg)
 	ListCell   *lc;
 
 	if (tk_has_option(pipeline->given, "column_rules") || tk_has_option(pipeline->given, "topic_rules") ||
-		tk_has_option(pipeline->given, "rename"))
+		tk_has_option(pipeline->given, "table_rules") || tk_has_option(pipeline->given, "rename"))
 		relids = tk_make_oid_set(list_concat_copy(tk_published_oids(d), tk_tables_wanted_by_patterns(d)));
 	foreach(lc, relids)
 	{

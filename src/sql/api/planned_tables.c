@@ -37,6 +37,7 @@
 #include "sql/auto_join/wanted.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
+#include "sql/tables/table_rules.h"
 #include "sql/tables/tables.h"
 #include "sql/warnings/generated_identity.h"
 #include "sql/warnings/review.h"
@@ -62,6 +63,7 @@ typedef struct Candidate
 	Node	   *filter;
 	const TkPlannedTopic *topic;
 	bool		adds;			/* the option "tables" makes it a part of the pipeline */
+	bool		by_rule;		/* it joins by itself and has a rule in table_rules, so a refusal is a warning */
 } Candidate;
 
 typedef struct TablePlanning
@@ -111,10 +113,13 @@ parse_options(void *arg)
 {
 	Candidate  *table = (Candidate *) arg;
 	const TkPlannedPipeline *pipeline = table->planning->pipeline;
-	Jsonb	   *options = tk_merge_options(tk_no_options(), tk_chosen_options(pipeline->choices, table->relid));
+	Jsonb	   *options = tk_chosen_options(pipeline->choices, table->relid);
 
 	if (table->reason == REASON_MATCHED && pipeline->keeps_tables)
 		options = tk_find_kept_options(pipeline->existing, table->relid, NULL);
+	table->by_rule = tk_find_table_rule(&pipeline->d, table->relid) != NULL &&
+		(table->reason == REASON_MATCHED || (table->reason == REASON_PUBLISHED && JB_ROOT_COUNT(options) == 0));
+	options = tk_add_ruled_options(&pipeline->d, table->relid, options);
 
 	/* An error in the options names the table. */
 	(void) tk_parse_table_options(options, psprintf("%s of pipeline \"%s\"", table->item, pipeline->d.name));
@@ -350,10 +355,10 @@ check_table(void *arg)
 
 	if (table->reason == REASON_NAMED)
 		tk_check_table(d->name, table->relid);
-	else if (table->reason == REASON_MATCHED)
+	else if (table->reason == REASON_MATCHED || table->by_rule)
 		tk_check_may_join(d, table->relid);
 	if (table->reason != REASON_PUBLISHED || JB_ROOT_COUNT(table->entry->options) > 0)
-		table->filter = tk_check_choice(d, table->relid, table->entry->options);
+		table->filter = tk_check_choice(d, table->relid, table->entry->options, table->by_rule);
 	if (table->reason != REASON_MASKED && !is_sent_as_ancestor(table))
 		tk_check_records_key(d, table->relid, table->entry);
 	return true;
@@ -432,9 +437,10 @@ judge_candidate(Candidate *table)
 	if (!passed_over || table->reason == REASON_NAMED)
 		tk_plan_identities(pipeline->report, find_definition(table), table->entry, table->reason == REASON_NAMED);
 	refusal = tk_try_subtransaction(table->reason == REASON_SENT ? check_sent_table : check_table, table);
-	if (refusal != NULL && table->reason == REASON_MATCHED)
+	if (refusal != NULL && (table->reason == REASON_MATCHED || table->by_rule))
 	{
-		TkWarning	warning = tk_make_refusal_warning(&pipeline->d, table->relid, TK_BY_PATTERN, refusal);
+		const char *because = table->reason == REASON_MATCHED ? TK_BY_PATTERN : TK_BY_PUBLICATION;
+		TkWarning	warning = tk_make_refusal_warning(&pipeline->d, table->relid, because, refusal);
 
 		report_unsent(pipeline, &warning);
 		return;

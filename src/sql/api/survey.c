@@ -57,6 +57,7 @@
 #include "sql/auto_join/wanted.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/masked.h"
+#include "sql/tables/table_rules.h"
 #include "sql/tables/tables.h"
 #include "sql/takeover/start_point.h"
 #include "sql/warnings/compaction.h"
@@ -321,6 +322,7 @@ check_routing(Survey *s)
 	tk_begin_privileged(&saved);
 	tk_check_routing(&s->plan.d, s->options);
 	tk_check_column_rules(&s->plan.d);
+	tk_check_table_rules(&s->plan.d);
 	tk_end_privileged(&saved);
 }
 

@@ -30,6 +30,7 @@
 #include "server/options/option_values.h"
 #include "server/subtransaction.h"
 #include "server/table/relatives.h"
+#include "server/table/sending.h"
 #include "sql/auto_join/admission.h"
 #include "sql/auto_join/identity_choice.h"
 #include "sql/auto_join/inherited.h"
@@ -37,6 +38,7 @@
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
+#include "sql/tables/table_rules.h"
 #include "sql/tables/tables.h"
 #include "sql/warnings/masked_topics.h"
 #include "sql/warnings/review.h"
@@ -254,12 +256,32 @@ join_table(void *arg)
 	return true;
 }
 
+/*
+ * A table that its rule doesn't fit must not be sent without the rule's masks.  But a renamed table is in the
+ * publications already.  We don't alter a user's publication, so there a mark hides the table from tk_judge_table().
+ */
+static void
+keep_out(const TkDefinition *d, const TkJoin *join)
+{
+	if (!tk_publishes_table(d, join->relid))
+		return;
+	if (d->publication == NULL)
+		tk_leave(d, join->relid);
+	else
+	{
+		tk_forget_copy(d, join->relid);
+		tk_protect(d, join->relid, tk_merge_options(join->options, tk_make_unknown_selection()));
+	}
+}
+
 ErrorData *
 tk_try_join(const TkDefinition *d, const TkJoin *join)
 {
 	Joining		joining = {d, join};
 	ErrorData  *error = tk_try_subtransaction(join_table, &joining);
 
+	if (error != NULL && tk_find_table_rule(d, join->relid) != NULL)
+		keep_out(d, join);
 	if (error == NULL && !join->one_of_many)
 	{
 		tk_compare_masked_tables(d, list_make2_oid(join->relid, join->predecessor));
@@ -297,8 +319,12 @@ propose_after_refusal(const TkDefinition *d, Oid relid, Jsonb *kept, const Error
 						tk_propose_pipeline_options(d, "{\"set_replica_identity\": true}"));
 
 	/* The parser's hint for a condition only guesses a column, and doesn't say how the table can join. */
-	return refusal->hint != NULL && refusal->internalquery == NULL ? refusal->hint :
-		psprintf("Add it with options that fit: %s.", tk_propose_adding(d, relid, "<options>"));
+	if (refusal->hint != NULL && refusal->internalquery == NULL)
+		return refusal->hint;
+	if (tk_find_table_rule(d, relid) != NULL)
+		return psprintf("Alter the table%s, or give it a rule that fits: %s.", tk_where_to_alter(relid),
+						tk_propose_pipeline_options(d, "{\"table_rules\": <rules>}"));
+	return psprintf("Add it with options that fit: %s.", tk_propose_adding(d, relid, "<options>"));
 }
 
 TkWarning
@@ -307,9 +333,12 @@ tk_make_refusal_warning(const TkDefinition *d, Oid relid, const char *because, c
 	TkWarning	warning = {.kind = TK_WARNING_NOT_SENT,.table = relid};
 	char	   *table = tk_qualified_name(relid);
 	char	   *reason = psprintf("table %s %s, but is not sent: %s", table, because, refusal->message);
+	const TkTableRule *rule = tk_find_table_rule(d, relid);
 	bool		inherits = tk_options_of(d)->follow_name && tk_remembers_names();
 	Jsonb	   *kept = tk_find_kept_options(d, relid, inherits ? tk_find_vacated(d, relid) : NULL);
 
+	if (rule != NULL)
+		reason = psprintf("%s; " TK_BY_TABLE_RULE " %s", reason, tk_format_options(rule->options));
 	if (JB_ROOT_COUNT(kept) > 0)
 		reason = psprintf("%s; it has inherited or kept the options %s", reason, tk_format_options(kept));
 	if (refusal->sqlerrcode == ERRCODE_WRONG_OBJECT_TYPE && refusal->detail != NULL)

@@ -25,7 +25,7 @@ typedef struct TkJoin
 
 /*
  * Gives the table its options, and publishes it unless the pipeline has a user's publication.  Returns NULL on success.
- * Otherwise nothing has changed, and the error is returned.
+ * Otherwise the error is returned.  Then nothing has changed, except that a table with a rule in table_rules is not sent.
  */
 extern ErrorData *tk_try_join(const TkDefinition *d, const TkJoin *join);
 

@@ -62,6 +62,8 @@ match_committed_tables(void)
 		if (note == NULL)
 			continue;
 		tk_follow_waiting_tables(d);
+		if (note->payload == NULL)
+			tk_apply_first_rules(d, false);
 		tk_apply_patterns_again(note->payload != NULL ? tk_with_options(d, note->payload) : d, d);
 	}
 	tk_end_section(&saved);

@@ -37,6 +37,7 @@
 #include "sql/tables/filter.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/selection.h"
+#include "sql/tables/table_rules.h"
 #include "sql/warnings/compaction.h"
 
 /* What pipelines and publications need of a leaf's replica identity.  Columns are given by name. */
@@ -237,15 +238,17 @@ static const TkTableEntry *
 find_waiting_entry(const TkDefinition *d, Oid relid)
 {
 	const TkVacated *vacated = NULL;
+	Jsonb	   *own;
 
 	if (d->publication == NULL && tk_options_of(d)->follow_name &&
 		get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT && !tk_table_matches(d->patterns.exclude, relid))
 		vacated = tk_find_vacated(d, relid);
-	if (vacated != NULL)
-		return tk_make_table_entry(relid, vacated->options, d->name);
-	if (!tk_is_wanted_by_patterns(d, relid))
+	if (vacated == NULL && !tk_is_wanted_by_patterns(d, relid))
 		return NULL;
-	return tk_make_table_entry(relid, tk_pick_option(tk_find_selection(d, relid), "columns", "columns"), d->name);
+	own = vacated != NULL ? vacated->options : tk_pick_option(tk_find_selection(d, relid), "columns", "columns");
+
+	/* The types of a stranger's table could run functions while the rule's option where is analysed. */
+	return tk_make_table_entry(relid, tk_is_table_of(relid, d->owner) ? tk_add_ruled_options(d, relid, own) : own, d->name);
 }
 
 /* Will the table be sent as the given one?  The option children that causes this may not be stored yet. */

@@ -29,10 +29,12 @@
 #include "sql/auto_join/matching.h"
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
+#include "sql/auto_join/withheld.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/joining.h"
 #include "sql/tables/resync.h"
 #include "sql/tables/selection.h"
+#include "sql/tables/table_rules.h"
 #include "sql/tables/tables.h"
 #include "sql/warnings/masked_topics.h"
 #include "sql/warnings/topic_history.h"
@@ -89,6 +91,45 @@ tk_join_if_wanted(const TkDefinition *d, Oid relid)
 	TkJoin		join = {.relid = relid,.copy = true};
 
 	return tk_is_wanted_by_patterns(d, relid) && !is_member(d, relid) && join_by_pattern(d, &join);
+}
+
+void
+tk_apply_table_rule(const TkDefinition *d, Oid relid)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+	TkJoin		join = {.relid = relid,.options = entry != NULL ? entry->options : tk_no_options()};
+	bool		waits = tk_waits_for_rule(d, relid);
+	const ErrorData *refusal;
+
+	if (waits && !tk_selects_table(&d->patterns, relid))
+	{
+		tk_withdraw_warnings(d, relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
+		return;
+	}
+	if (!waits && (tk_find_table_rule(d, relid) == NULL || !tk_publishes_table(d, relid) ||
+				   (d->publication == NULL && !tk_has_joined_by_itself(d, relid))))
+		return;
+	refusal = tk_try_join(d, &join);
+	if (refusal != NULL)
+		tk_warn_of_refusal(d, relid, d->publication != NULL ? TK_BY_PUBLICATION : TK_BY_PATTERN, refusal);
+	else if (waits)
+		tk_copy_attached(d, relid);
+}
+
+void
+tk_apply_first_rules(const TkDefinition *d, bool is_restored)
+{
+	ListCell   *lc;
+
+	if (d->publication == NULL || tk_options_of(d)->table_rules == NIL)
+		return;
+	foreach(lc, tk_published_oids(d))
+	{
+		/* A restored table has a lower OID than the publication, and must keep the options that it has had. */
+		if (tk_load_table_entry(d, lfirst_oid(lc)) == NULL &&
+			(!is_restored || (int32) (lfirst_oid(lc) - d->publication_oid) > 0))
+			tk_apply_table_rule(d, lfirst_oid(lc));
+	}
 }
 
 /* A table that was attached as a partition stops matching, unless the option partitions is "leaf". */
@@ -152,8 +193,10 @@ find_joining(const TkDefinition *d)
 bool
 tk_may_join(const TkDefinition *d, Oid relid)
 {
+	const TkTableOptions *ruled = tk_parse_table_options(tk_add_ruled_options(d, relid, tk_no_options()), d->name);
+
 	return is_member(d, relid) || !OidIsValid(tk_without_replica_identity(relid)) ||
-		(tk_options_of(d)->operations & TK_OPS_WITH_OLD_ROW) == 0;
+		(tk_table_operations(ruled, tk_options_of(d)->operations) & TK_OPS_WITH_OLD_ROW) == 0;
 }
 
 /*
@@ -245,10 +288,15 @@ filter_publication(const TkDefinition *before, const TkDefinition *d)
 	}
 	foreach(lc, tk_oids_not_in_set(new, old))
 	{
+		tk_apply_table_rule(d, lfirst_oid(lc));
+		if (tk_waits_for_rule(d, lfirst_oid(lc)))
+			continue;
 		tk_check_default_keys(d, lfirst_oid(lc));
 		tk_warn_of_used_topic(d, lfirst_oid(lc));
 		tk_copy_returned(d, lfirst_oid(lc));
 	}
+	foreach(lc, tk_tables_awaiting_rules(d->pipeline_id))
+		tk_apply_table_rule(d, lfirst_oid(lc));
 }
 
 /* Returns a copy of the definition with the option expect in place of include, or NULL if expect isn't set. */
@@ -361,7 +409,10 @@ tk_apply_patterns(const TkDefinition *before, const TkDefinition *d)
 		tk_hold_back_restored(before);
 	apply_expectation(before, d);
 	if (before == NULL)
+	{
+		tk_apply_first_rules(d, false);
 		tk_provide_identities(d, true);
+	}
 	if (d->publication == NULL)
 		fill_own_publications(before, d);
 	else if (before != NULL)

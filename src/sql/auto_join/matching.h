@@ -16,6 +16,16 @@
 #include "sql/auto_join/touched.h"
 
 #define TK_BY_PATTERN "matches the option include"
+#define TK_BY_PUBLICATION "is in the publication"
+
+/*
+ * Gives the options of its rule in table_rules to a table that is published already, as by a user's publication.  If
+ * they don't fit, the table gets the warning not_sent, and waits for the next call.
+ */
+extern void tk_apply_table_rule(const TkDefinition *d, Oid relid);
+
+/* The same for the tables without options in the user's publication of a new or restored pipeline */
+extern void tk_apply_first_rules(const TkDefinition *d, bool is_restored);
 
 /* Lets a table join the pipeline's own publications if the patterns want it.  Returns whether it has joined. */
 extern bool tk_join_if_wanted(const TkDefinition *d, Oid relid);

@@ -19,6 +19,7 @@
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
+#include "utils/rel.h"
 #include "utils/syscache.h"
 
 #include "server/catalog/gate.h"
@@ -35,6 +36,7 @@
 #include "server/runtime/table_changes.h"
 #include "server/table/children.h"
 #include "server/table/leaves.h"
+#include "server/table/relatives.h"
 #include "server/table/table_topic.h"
 #include "sql/auto_join/admission.h"
 #include "sql/auto_join/identities.h"
@@ -54,6 +56,7 @@
 #include "sql/tables/resync.h"
 #include "sql/tables/selection.h"
 #include "sql/tables/sent.h"
+#include "sql/tables/table_rules.h"
 #include "sql/warnings/masked_topics.h"
 #include "sql/warnings/topic_history.h"
 
@@ -409,7 +412,8 @@ take_over(const TkDefinition *d, Oid relid, const TkVacated *stored, bool create
 	Jsonb	   *own = tk_gather_own_options(d, relid, vacated);
 	Jsonb	   *hiding = d->publication != NULL ? tk_inherit_columns(own, vacated) : own;
 	TkJoin		join = {.relid = relid,.options = tk_inherit_options(own, vacated),.copy = d->publication == NULL};
-	bool		optionless = d->publication != NULL && JB_ROOT_COUNT(join.options) == 0 && JB_ROOT_COUNT(own) == 0;
+	bool		optionless = d->publication != NULL && JB_ROOT_COUNT(join.options) == 0 && JB_ROOT_COUNT(own) == 0 &&
+	tk_find_table_rule(d, relid) == NULL;
 	bool		returns = !is_sent(d, relid);
 	const ErrorData *refusal = NULL;
 	bool		had_topic;
@@ -480,6 +484,24 @@ is_sent_with_root(const TkDefinition *d, Oid relid)
 }
 
 /*
+ * Must a table that is published already get the options of its rule?  It must if it begins a topic, by entering a
+ * user's publication or by a new name that has another rule.
+ */
+static bool
+comes_under_rule(const TkDefinition *d, const TkTouched *table)
+{
+	const TkTableRule *rule = tk_find_table_rule(d, table->relid);
+	const Publication *publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
+
+	if (rule == NULL || will_take_over(d, table->relid))
+		return false;
+	if (table->created || !was_sent(d, table) ||
+		(table->partition && !get_rel_relispartition(table->relid) && publication != NULL && publication->pubviaroot))
+		return publication != NULL;
+	return rule != tk_find_rule_of_name(d, table->schema, table->name) && !has_option_topic(d, table->relid);
+}
+
+/*
  * Lets a table join or take over a topic if its name asks for that, or warns.  arrived: it has a new name, or has
  * become logged.  Without "arrived" this retries a table that could not join, say for lack of a key, after each ALTER
  * TABLE.
@@ -491,6 +513,12 @@ follow_arrival(const TkDefinition *d, const TkTouched *table, bool arrived)
 	const TkVacated *vacated;
 	bool		joined;
 
+	if (tk_waits_for_rule(d, relid) && !(arrived && will_take_over(d, relid)))
+	{
+		tk_apply_table_rule(d, relid);
+		if (tk_waits_for_rule(d, relid))
+			return;
+	}
 	if (!arrived && (d->publication != NULL || is_sent(d, relid)))
 		return;
 	vacated = tk_find_vacated(d, relid);
@@ -642,6 +670,8 @@ follow_pipeline(const TkDefinition *d, const List *touched)
 
 		if (!table->dropped)
 		{
+			if (comes_under_rule(d, table))
+				tk_apply_table_rule(d, table->relid);
 			follow_arrival(d, table, !tk_has_kept_name(table) || has_become_logged(table));
 			tk_check_expected(d, list_make1_oid(table->relid));
 		}
@@ -691,6 +721,7 @@ tk_match_restored(const TkDefinition *d)
 		return;
 	tk_provide_identities(d, true);
 	tk_hold_back_restored(d);
+	tk_apply_first_rules(d, true);
 	foreach(lc, tk_tables_with_vacated_names(d))
 	{
 		TkTouched	table = {.relid = lfirst_oid(lc)};
@@ -737,6 +768,32 @@ tk_follow_tables(void)
 	tk_end_section(&saved);
 }
 
+/* A successor that inherits masks must wait until all of its columns are renamed: see tk_note_touched_by(). */
+void
+tk_retry_table_rules(Oid relid)
+{
+	Privileged	saved;
+	ListCell   *lc;
+
+	tk_begin_section(&saved);
+	foreach(lc, tk_definitions_at_home())
+	{
+		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
+		TkTouched	table = {.relid = relid};
+
+		if (tk_find_table_rule(d, relid) != NULL &&
+			(tk_find_vacated(d, relid) == NULL || !tk_hides_anything(tk_find_vacated(d, relid))))
+			follow_arrival(d, &table, false);
+	}
+	tk_end_section(&saved);
+}
+
+static bool
+is_created_here(Relation table)
+{
+	return table->rd_createSubid != InvalidSubTransactionId;
+}
+
 void
 tk_follow_tables_again(List *relids)
 {
@@ -755,8 +812,11 @@ tk_follow_tables_again(List *relids)
 		foreach(lc, relids)
 		{
 			TkTouched	table = {.relid = lfirst_oid(lc)};
+			const TkTableEntry *entry = tk_load_table_entry(d, table.relid);
 
 			tk_reconsider_join(d, table.relid);
+			if ((entry == NULL || JB_ROOT_COUNT(entry->options) == 0) && tk_test_relation(table.relid, is_created_here))
+				tk_apply_table_rule(d, table.relid);
 			follow_arrival(d, &table, false);
 		}
 		tk_check_expected(d, relids);

@@ -17,6 +17,9 @@
  */
 extern void tk_follow_tables(void);
 
+/* After RENAME COLUMN, lets a table join if its rule in the option table_rules fits now. */
+extern void tk_retry_table_rules(Oid relid);
+
 /* Follows these tables again, because another transaction has changed the pipelines' definitions meanwhile. */
 extern void tk_follow_tables_again(List *relids);
 

@@ -44,6 +44,13 @@ tk_remembers_names(void)
 	return !IsBinaryUpgrade && OidIsValid(tk_own_table("vacated_name"));
 }
 
+/* Before version 1.7 an adoption would not notice all options that table_rules has changed. */
+static bool
+compares_ruled_options(void)
+{
+	return get_attnum(tk_own_table("relay"), "released") != InvalidAttrNumber;
+}
+
 void
 tk_check_version_of_options(Jsonb *options)
 {
@@ -60,7 +67,8 @@ tk_check_version_of_options(Jsonb *options)
 		{"children", "1.2", tk_remembers_names},
 		{"auto_repair", "1.3", tk_remembers_kept_keys},
 		{"set_replica_identity", "1.3", tk_remembers_identities},
-		{"column_rules", "1.5", tk_remembers_rules}
+		{"column_rules", "1.5", tk_remembers_rules},
+		{"table_rules", "1.7", compares_ruled_options}
 	};
 
 	for (int i = 0; i < (int) lengthof(needs); i++)

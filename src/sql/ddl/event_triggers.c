@@ -30,6 +30,7 @@
 #include "server/catalog/members.h"
 #include "server/catalog/proposals.h"
 #include "server/catalog/relay_copies.h"
+#include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
@@ -50,6 +51,7 @@
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
 #include "sql/tables/sent.h"
+#include "sql/tables/table_rules.h"
 #include "sql/tables/tables.h"
 #include "sql/warnings/masked_topics.h"
 
@@ -395,6 +397,17 @@ check_topics(const TkDefinition *d, Oid object)
 		tk_check_topics(d, object);
 }
 
+/* An outbox may have joined by a rule before it had all of its columns.  Restored pipelines have no warnings yet. */
+static bool
+may_be_unfinished(const TkDefinition *d, const TkTableEntry *entry)
+{
+	uint64		kind = TK_WARNING_BIT(TK_WARNING_NOT_SENT);
+
+	return tk_find_table_rule(d, entry->relid) != NULL &&
+		(tk_has_caused_warning(d, entry->relid, kind) || (entry->ignored_warnings & kind) != 0 ||
+		 !tk_is_at_home(d->pipeline_id));
+}
+
 /*
  * Columns of a table have changed.  Checks those that set_table() has chosen
  * for the key, whether masks spare the key, and the columns that an outbox needs.  If the table belongs to
@@ -416,8 +429,8 @@ check_keys(const TkDefinition *d, const TkTableEntry *entry, Node *stmt)
 	if (tk_is_relay_copy(relid))
 		return;
 	table = tk_parse_table_options(entry->options, psprintf("pipeline \"%s\"", d->name));
-	if (table->route == TK_ROUTE_OUTBOX)
-		tk_check_outbox(d, relid, table->layout, elevel);
+	if (table->route == TK_ROUTE_OUTBOX && !may_be_unfinished(d, entry))
+		(void) tk_check_outbox(d, relid, table->layout, elevel);
 	operations = tk_table_operations(table, tk_options_of(d)->operations);
 	tk_check_key(d, relid, table->keys, operations, elevel);
 	tk_check_partition_columns(d, relid, table, operations, elevel);

@@ -29,6 +29,7 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/namespace.h"
 #include "catalog/objectaccess.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_database.h"
@@ -36,6 +37,7 @@
 #include "catalog/pg_publication.h"
 #include "catalog/pg_publication_rel.h"
 #include "catalog/pg_user_mapping.h"
+#include "commands/extension.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "tcop/pquery.h"
@@ -293,6 +295,8 @@ follow_command(void *arg)
 		tk_follow_tables();
 	if (open)
 	{
+		if (command->what.rename != NULL && !creating_extension)
+			tk_retry_table_rules(RangeVarGetRelid(command->what.rename->relation, NoLock, true));
 		if (IsA(stmt, CreateSubscriptionStmt) || IsA(stmt, AlterSubscriptionStmt) || IsA(stmt, DropSubscriptionStmt))
 			tk_recount_warnings_at_commit();
 		if (IsA(stmt, ReassignOwnedStmt))

@@ -22,6 +22,7 @@
 #include "server/table/sending.h"
 #include "sql/ddl/masked_relatives.h"
 #include "sql/tables/masked.h"
+#include "sql/tables/table_rules.h"
 #include "sql/warnings/kept_hidden.h"
 
 Oid
@@ -220,12 +221,12 @@ tk_list_exposed_relatives(const TkDefinition *d, const TkRelinking * change)
 	return exposed;
 }
 
-/* Returns the table's masks without the kept ones. */
+/* Returns the table's masks without the kept ones and those of table_rules. */
 static List *
 load_chosen_masks(const TkDefinition *d, Oid relid)
 {
 	List	   *masks = tk_load_masks(d, list_make1_oid(relid));
-	Jsonb	   *kept = tk_load_kept_names(d, relid);
+	Jsonb	   *kept = tk_merge_options(tk_load_kept_names(d, relid), tk_find_ruled_masks(d, relid, true));
 	ListCell   *lc;
 
 	foreach(lc, masks)

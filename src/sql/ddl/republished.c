@@ -28,6 +28,7 @@
 #include "server/pg_compat.h"
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
+#include "sql/auto_join/matching.h"
 #include "sql/ddl/description.h"
 #include "sql/ddl/republished.h"
 #include "sql/ddl/sent_columns.h"
@@ -157,7 +158,10 @@ compare_publishing(const TkDefinition *d, const List *concerned)
 		if (tk_oid_set_has(earlier, lfirst_oid(lc)))
 			warn_of_short_absence(d, before, lfirst_oid(lc));
 		else
+		{
+			tk_apply_table_rule(d, lfirst_oid(lc));
 			tk_warn_of_used_topic(d, lfirst_oid(lc));
+		}
 	}
 	forboth(lc, before->tables, filter, before->filters)
 	{

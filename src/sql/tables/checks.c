@@ -617,7 +617,7 @@ tk_check_topics_among(const TkDefinition *d, const List *tables, const List *ent
 		check_key_tags(d, topics);
 }
 
-static void
+static bool
 check_outbox_part(const TkDefinition *d, Oid relid, const TkOutboxLayout *layout, const TkOutboxPart *part, int elevel)
 {
 	const char *column = pg_any_to_server(part->column, (int) strlen(part->column), PG_UTF8);
@@ -634,7 +634,7 @@ check_outbox_part(const TkDefinition *d, Oid relid, const TkOutboxLayout *layout
 				 errmsg("column \"%s\" of table %s does not exist", column, tk_qualified_name(relid)),
 				 errdetail("The route \"outbox\" of pipeline \"%s\" needs the columns id, aggregatetype, aggregateid and payload, or those that the option \"outbox\" names, and type for event_type_header.",
 						   d->name)));
-		return;
+		return false;
 	}
 	tk_describe_type(&types, &type, attribute->atttypid, attribute->atttypmod);
 	misfit = tk_outbox_misfit(layout, part, &type);
@@ -645,26 +645,32 @@ check_outbox_part(const TkDefinition *d, Oid relid, const TkOutboxLayout *layout
 						tk_qualified_name(relid), d->name, format_type_be(attribute->atttypid)),
 				 errdetail("%s.", misfit),
 				 errhint("Name another column in the table's option \"outbox\".")));
+	return misfit == NULL;
 }
 
-void
+const char *
 tk_check_outbox(const TkDefinition *d, Oid relid, const TkOutboxLayout *layout, int elevel)
 {
+	const char *unfit = NULL;
+
 	for (int i = 0; i < layout->nparts; i++)
 	{
-		if (layout->parts[i].column != NULL)
-			check_outbox_part(d, relid, layout, &layout->parts[i], elevel);
+		const TkOutboxPart *part = &layout->parts[i];
+
+		if (part->column != NULL && !check_outbox_part(d, relid, layout, part, elevel) && unfit == NULL)
+			unfit = tk_from_utf8(part->column);
 	}
+	return unfit;
 }
 
 void
-tk_check_outbox_topic(const TkDefinition *d, Oid relid, const TkOutboxLayout *layout)
+tk_check_outbox_topic(const TkDefinition *d, const char *what, const TkOutboxLayout *layout)
 {
 	const char *topic = tk_outbox_constant_topic(layout);
 
 	if (topic == NULL)
 		return;
-	tk_check_not_progress_topic(topic, psprintf("table %s", tk_qualified_name(relid)));
+	tk_check_not_progress_topic(topic, what);
 	tk_check_topic_allowed(topic, d->server, d->owner);
 }
 

@@ -114,11 +114,14 @@ extern void tk_check_records_key(const TkDefinition *d, Oid relid, const TkTable
 extern void tk_check_key_fields(const TkDefinition *d);
 extern void tk_check_key_field(const TkDefinition *d, Oid relid, const TkTableEntry *entry);
 
-/* Checks that the table has the columns that the layout of its outbox needs, with types that fit. */
-extern void tk_check_outbox(const TkDefinition *d, Oid relid, const TkOutboxLayout *layout, int elevel);
+/*
+ * Checks that the table has the columns that the layout of its outbox needs, with types that fit.  Returns the first
+ * column that fails, or NULL.  With the elevel 0 nothing is reported.
+ */
+extern const char *tk_check_outbox(const TkDefinition *d, Oid relid, const TkOutboxLayout *layout, int elevel);
 
 /* Checks that the outbox may write to its topic, if all of its records have the same. */
-extern void tk_check_outbox_topic(const TkDefinition *d, Oid relid, const TkOutboxLayout *layout);
+extern void tk_check_outbox_topic(const TkDefinition *d, const char *what, const TkOutboxLayout *layout);
 
 /*
  * Checks that each table has a legal topic, and that it shares this topic with

@@ -11,8 +11,9 @@
  *
  *	- To analyse an expression can run functions already: '{1}'::t[] calls the
  *	  input function of t, and for a domain its CHECK constraints.  So it is
- *	  analysed once, as its author, and with PostgreSQL's own operators only.  What
- *	  is stored refers to nothing that a user has made.
+ *	  analysed once, with no more rights than its author and the table's owner have,
+ *	  and with PostgreSQL's own operators only.  What is stored refers to
+ *	  nothing that a user has made.
  *
  * The second rule is PostgreSQL's as well: pg_dump writes the filter as part of a
  * CREATE PUBLICATION, which refuses everything else.
@@ -33,6 +34,7 @@
 #include "parser/parse_node.h"
 #include "parser/parse_relation.h"
 #include "parser/parser.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
@@ -43,8 +45,9 @@
 
 typedef struct Source
 {
-	Relation	rel;
+	Relation	rel;			/* NULL: only the syntax is checked */
 	const char *condition;
+	const char *what;			/* the table or rule that has it */
 } Source;
 
 /* The position of an error is one in the condition, not in the statement that the user has sent. */
@@ -60,7 +63,7 @@ describe_source(void *arg)
 		internalerrposition(position);
 		internalerrquery(source->condition);
 	}
-	errcontext("option \"where\" of table %s", tk_qualified_name(RelationGetRelid(source->rel)));
+	errcontext("option \"where\" of %s", source->what);
 }
 
 /* The parser reads "*" as an expression, and the analysis of expressions would crash with it. */
@@ -88,6 +91,17 @@ tk_parse_expression(const char *condition)
 				 errmsg("\"%s\" is not a condition", condition),
 				 errdetail("The value must be a single expression, as after WHERE.")));
 	return target->val;
+}
+
+void
+tk_check_filter_syntax(const char *condition, const char *what)
+{
+	Source		source = {NULL, condition, what};
+	ErrorContextCallback callback = {error_context_stack, describe_source, &source};
+
+	error_context_stack = &callback;
+	(void) tk_parse_expression(condition);
+	error_context_stack = callback.previous;
 }
 
 static bool
@@ -237,12 +251,16 @@ analyse_filter(Source *source)
 Node *
 tk_parse_filter(Relation rel, const char *condition, Oid author)
 {
-	Source		source = {rel, condition};
+	Source		source = {rel, condition, psprintf("table %s", tk_qualified_name(RelationGetRelid(rel)))};
 	ErrorContextCallback callback = {error_context_stack, describe_source, &source};
 	Oid			user;
 	int			security_context;
 	int			guc_level;
 	Node	   *filter;
+
+	/* The table's owner chooses the types of its columns, and so the CHECK constraints that a constant may run. */
+	if (has_privs_of_role(author, rel->rd_rel->relowner))
+		author = rel->rd_rel->relowner;
 
 	/* An error needs no care: the end of the transaction, or of a subtransaction, restores user and settings. */
 	GetUserIdAndSecContext(&user, &security_context);

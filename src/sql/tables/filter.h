@@ -13,12 +13,16 @@
 /*
  * The condition as an analysed expression on the table, for a publication.
  * ERROR if it is not SQL, or more than a publication can evaluate.  Whatever SQL
- * runs while it is read runs as the author.  The caller holds a lock on the table.
+ * runs while it is read runs as the table's owner if the author has that role's rights, and
+ * otherwise as the author.  The caller holds a lock on the table.
  */
 extern Node *tk_parse_filter(Relation rel, const char *condition, Oid author);
 
 /* Returns the raw parse tree of a condition.  ERROR if it is anything but one expression. */
 extern Node *tk_parse_expression(const char *condition);
+
+/* Raises that error with a context that names "what". */
+extern void tk_check_filter_syntax(const char *condition, const char *what);
 
 /* Returns the names (char *) of the table's columns that a row filter uses.  filter: may be NULL. */
 extern List *tk_columns_of_filter(Oid relid, Node *filter);

@@ -48,8 +48,8 @@ propose_secret(const TkDefinition *d)
 					quote_identifier(d->server_name));
 }
 
-static void
-check_secret(const TkDefinition *d, const char *what)
+void
+tk_check_secret(const TkDefinition *d, const char *what)
 {
 	if (tk_mask_key(d) == NULL)
 		ereport(ERROR,
@@ -75,7 +75,7 @@ tk_check_masks(const TkDefinition *d, Oid relid, const TkTableOptions *table)
 					 errmsg("column \"%s\" of table %s does not exist", mask->column, tk_qualified_name(relid)),
 					 errdetail("The option mask of the table in pipeline \"%s\" names it.", d->name)));
 		if (mask->kind == TK_MASK_HASH)
-			check_secret(d, psprintf("column \"%s\" of table %s", mask->column, tk_qualified_name(relid)));
+			tk_check_secret(d, psprintf("column \"%s\" of table %s", mask->column, tk_qualified_name(relid)));
 	}
 }
 
@@ -98,7 +98,7 @@ void
 tk_check_column_rules(const TkDefinition *d)
 {
 	if (tk_has_hashing_rule(d))
-		check_secret(d, psprintf("the columns of pipeline \"%s\"", d->name));
+		tk_check_secret(d, psprintf("the columns of pipeline \"%s\"", d->name));
 }
 
 /* DDL that renames a column doesn't see rules that have not committed yet, so it has to wait for them. */

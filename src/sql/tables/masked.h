@@ -20,6 +20,9 @@ extern void tk_warn_of_clear_column(const TkDefinition *d, Oid relid, const char
  */
 extern void tk_check_masks(const TkDefinition *d, Oid relid, const TkTableOptions *table);
 
+/* Raises an error unless there is a secret to hash "what". */
+extern void tk_check_secret(const TkDefinition *d, const char *what);
+
 /* For the option column_rules: has a rule the mask "hash"?  The second function then checks that there is a secret. */
 extern bool tk_has_hashing_rule(const TkDefinition *d);
 extern void tk_check_column_rules(const TkDefinition *d);

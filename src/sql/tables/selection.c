@@ -24,15 +24,10 @@
 #include "sql/tables/masked.h"
 #include "sql/tables/selection.h"
 
-/* The option where of a table of which no row is known to be fit for sending */
-#define UNKNOWN_SELECTION "unknown"
-
 void
 tk_store_unknown_selection(const TkDefinition *d, Oid relid)
 {
-	Datum		selection = DirectFunctionCall1(jsonb_in, CStringGetDatum("{\"where\": \"" UNKNOWN_SELECTION "\"}"));
-
-	tk_store_selection_of_parent(d, relid, DatumGetJsonbP(selection));
+	tk_store_selection_of_parent(d, relid, tk_make_unknown_selection());
 }
 
 static bool
@@ -44,7 +39,7 @@ has_selection(const TkTableEntry *entry)
 bool
 tk_has_unknown_selection(const TkTableEntry *entry)
 {
-	return entry->where != NULL && strcmp(entry->where, UNKNOWN_SELECTION) == 0;
+	return entry->where != NULL && strcmp(entry->where, TK_UNKNOWN_SELECTION) == 0;
 }
 
 const char *
@@ -193,12 +188,6 @@ tk_remove_missing_columns(Jsonb *options, Oid relid, const List *spared)
 	return JB_ROOT_COUNT(masks) > 0 ? tk_set_option(options, "mask", masks) : tk_remove_option(options, "mask");
 }
 
-static bool
-has_same_option(Jsonb *a, Jsonb *b, const char *name)
-{
-	return compareJsonbContainers(&tk_pick_option(a, name, name)->root, &tk_pick_option(b, name, name)->root) == 0;
-}
-
 void
 tk_warn_of_added_selection(const TkDefinition *d, Oid relid, Jsonb *inherited, Jsonb *options)
 {
@@ -208,7 +197,7 @@ tk_warn_of_added_selection(const TkDefinition *d, Oid relid, Jsonb *inherited, J
 	{
 		Jsonb	   *before = tk_pick_option(inherited, names[i], names[i]);
 
-		if (has_same_option(inherited, options, names[i]))
+		if (tk_has_same_option(inherited, options, names[i]))
 			continue;
 		ereport(WARNING,
 				(errmsg("pipeline \"%s\" sends less of table %s than of the table that had its name", d->name,
@@ -225,7 +214,7 @@ warn_of_overruled_option(const TkSentTable *root, const TkTableEntry *member, co
 {
 	Jsonb	   *own = tk_pick_option(member->options, option, option);
 
-	if (JB_ROOT_COUNT(own) == 0 || has_same_option(own, root->entry->options, option))
+	if (JB_ROOT_COUNT(own) == 0 || tk_has_same_option(own, root->entry->options, option))
 		return;
 	ereport(WARNING,
 			(errmsg("option \"%s\" of table %s hides nothing in pipeline \"%s\"", option,

@@ -69,6 +69,7 @@
 #include "sql/api/restored.h"
 #include "sql/auto_join/identities.h"
 #include "sql/auto_join/inherited.h"
+#include "sql/auto_join/touched.h"
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/auto_join/withheld.h"
@@ -83,6 +84,7 @@
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
 #include "sql/tables/selection.h"
+#include "sql/tables/table_rules.h"
 #include "sql/tables/tables.h"
 #include "sql/warnings/compaction.h"
 #include "sql/warnings/kept_hidden.h"
@@ -871,9 +873,13 @@ tk_follow_column_name(const TkDefinition *d, const TkTableEntry *entry, const ch
  * ----------------------------------------------------------------
  */
 
-/* Checks the options that a table is to have. */
+/*
+ * Checks the options that a table is to have.  by_rule: the table joins by itself, and has a rule in table_rules.  An
+ * outbox then joins whatever its columns are, because the worker must see each event.  And the role that runs the DDL
+ * gets no WARNING that quotes the rule.
+ */
 static void
-check_options(const TkDefinition *d, Oid relid, Jsonb *raw, bool owned)
+check_options(const TkDefinition *d, Oid relid, Jsonb *raw, bool owned, bool by_rule)
 {
 	char	   *what = psprintf("table %s of pipeline \"%s\"", tk_qualified_name(relid), d->name);
 	TkTableOptions *table = tk_parse_table_options(raw, what);
@@ -887,7 +893,8 @@ check_options(const TkDefinition *d, Oid relid, Jsonb *raw, bool owned)
 	tk_check_partitioned(d, relid);
 	tk_check_version_of_options(raw);
 	tk_check_children(d, relid, table);
-	tk_warn_of_unknown_renames(relid, &table->renames, &tk_options_of(d)->layout, what);
+	if (!by_rule)
+		tk_warn_of_unknown_renames(relid, &table->renames, &tk_options_of(d)->layout, what);
 	if (d->publication != NULL && table->columns != NIL && table->route == TK_ROUTE_CHANGES && table->except)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -901,10 +908,10 @@ check_options(const TkDefinition *d, Oid relid, Jsonb *raw, bool owned)
 				 errdetail("The pipeline has your publication \"%s\", which says what is sent.", d->publication),
 				 errhint("In one transaction, ALTER PUBLICATION %s DROP TABLE %s, and ADD TABLE %s (<columns>) WHERE (<condition>).",
 						 quote_identifier(d->publication), tk_qualified_name(relid), tk_qualified_name(relid))));
-	if (table->route == TK_ROUTE_OUTBOX)
+	if (table->route == TK_ROUTE_OUTBOX && !by_rule)
 	{
-		tk_check_outbox(d, relid, table->layout, ERROR);
-		tk_check_outbox_topic(d, relid, table->layout);
+		(void) tk_check_outbox(d, relid, table->layout, ERROR);
+		tk_check_outbox_topic(d, psprintf("table %s", tk_qualified_name(relid)), table->layout);
 	}
 	tk_check_key(d, relid, table->keys, operations, ERROR);
 	tk_check_sent_key(d, relid, table, ERROR);
@@ -975,7 +982,7 @@ include_table(const TkDefinition *d, Oid relid, Jsonb *options, Oid caller, bool
 	tk_check_not_excluded(d, relid);
 	if (is_new)
 		tk_provide_identity(d, relid, options, true);
-	check_options(d, relid, options, true);
+	check_options(d, relid, options, true, !is_new && tk_find_table_rule(d, relid) != NULL);
 	if (is_new)
 		tk_check_masks(d, relid, tk_parse_table_options(options, d->name));
 	tk_store_table_options(d, relid, options);
@@ -994,10 +1001,29 @@ tk_include_table(const TkDefinition *d, Oid relid, Jsonb *options, Oid caller)
 	include_table(d, relid, options, caller, true);
 }
 
+/* A column that the rule hides must exist, or the table may have its values under another name. */
+static void
+check_ruled_columns(const TkDefinition *d, Oid relid, Jsonb *own)
+{
+	Jsonb	   *ruled = tk_add_ruled_options(d, relid, tk_no_options());
+	Jsonb	   *masks = tk_get_option(ruled, "mask");
+	ListCell   *lc;
+
+	foreach(lc, tk_list_option_names(tk_get_option(own, "mask")))
+		masks = tk_remove_option(masks, lfirst(lc));
+	tk_check_masks(d, relid, tk_parse_table_options(tk_make_mask_option(masks), d->name));
+	if (tk_has_option(ruled, "columns") && !tk_has_option(own, "columns"))
+		check_column_names(d, tk_make_table_entry(relid, ruled, d->name), true);
+}
+
 void
 tk_admit_table(const TkDefinition *d, Oid relid, Jsonb *options)
 {
-	include_table(d, relid, options, d->owner, false);
+	/* With a user's publication, where can only be the mark of a table that has waited for its rule. */
+	if (d->publication != NULL)
+		options = tk_remove_option(options, "where");
+	check_ruled_columns(d, relid, options);
+	include_table(d, relid, tk_add_ruled_options(d, relid, options), d->owner, false);
 
 	/* From version 18 on even a table with a replica identity may have to be withheld, for a generated column. */
 	if (TK_PUBLISHES_GENERATED)
@@ -1005,7 +1031,7 @@ tk_admit_table(const TkDefinition *d, Oid relid, Jsonb *options)
 }
 
 Node *
-tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options)
+tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options, bool by_rule)
 {
 	TkTableOptions *table = tk_parse_table_options(options, psprintf("table %s of pipeline \"%s\"", tk_qualified_name(relid), d->name));
 	TkTableEntry *entry = tk_make_table_entry(relid, options, d->name);
@@ -1014,7 +1040,7 @@ tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options)
 
 	tk_refuse_misreadings(table->misreadings);
 	tk_check_not_excluded(d, relid);
-	check_options(d, relid, options, true);
+	check_options(d, relid, options, true, by_rule);
 	tk_check_masks(d, relid, table);
 	check_column_names(d, entry, true);
 	if (d->publication == NULL)
@@ -1137,12 +1163,13 @@ tk_add_table(PG_FUNCTION_ARGS)
 	bool		compacted;
 	const TkTableEntry *entry;
 	Jsonb	   *lasting;
+	Jsonb	   *own_masks;
 	Privileged	saved;
 
 	tk_check_repeated_names(fcinfo, 2);
 	tk_check_table(d->name, relid);
 	refuse_publication(d, relid, "ADD");
-	compacted = tk_is_keyless_and_compacted(d, relid, options);
+	compacted = tk_is_keyless_and_compacted(d, relid, tk_add_ruled_options(d, relid, PG_GETARG_JSONB_P(2)));
 	d = tk_lock_with_tables(d->name, list_make1_oid(relid));
 
 	tk_begin_privileged(&saved);
@@ -1159,12 +1186,14 @@ tk_add_table(PG_FUNCTION_ARGS)
 	/* The caller may not know of the masks that DDL has given the table. */
 	tk_note_chosen_masks(d, relid, options);
 	lasting = unmasked ? nothing : detached ? tk_get_option(entry->options, "mask") : tk_load_kept_masks(d, relid);
+	own_masks = tk_get_option(options, "mask");
+	options = tk_add_ruled_options(d, relid, PG_GETARG_JSONB_P(2));
 	tk_include_table(d, relid, options, saved.user);
 	if (JB_ROOT_COUNT(lasting) > 0)
 	{
-		tk_add_masks(d, relid, lasting, tk_no_options());
+		tk_add_masks(d, relid, nothing, tk_merge_options(lasting, own_masks));
 		options = load_options(d, relid, false);
-		check_options(d, relid, options, true);
+		check_options(d, relid, options, true, false);
 	}
 	if (entry != NULL)
 		tk_tell_of_unmasked(d, relid, entry->options, options, true);
@@ -1369,6 +1398,16 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 	tk_note_sent_columns(d, tk_tables_above_and_below(list_make1_oid(relid)), false);
 	if (!unmasks)
 		change = tk_spare_kept_masks(d, relid, change);
+	if (!unmasks && tk_find_option(change, "mask") != NULL)
+		change = tk_set_option(change, "mask",
+							   tk_merge_options(tk_find_ruled_masks(d, relid, false), tk_get_option(change, "mask")));
+	if (owned && tk_waits_for_rule(d, relid) && !tk_has_option(change, "where"))
+	{
+		tk_change_table_options(d, relid, change);
+		tk_touch_table(relid);	/* the next try to join checks the options */
+		end_call(d, relid, &saved);
+		return;
+	}
 	if (tk_has_option(change, "mask"))
 		relatives = describe_relatives(d, relid);
 	before = load_options(d, relid, false);
@@ -1388,7 +1427,7 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 	described = tk_describe(tk_make_sent_table(d, relid, tk_make_table_entry(relid, before, d->name)),
 							TK_ASPECT_OPTIONS, NULL);
 	stored = tk_merge_options(before, change);
-	check_options(d, relid, stored, owned);
+	check_options(d, relid, stored, owned, false);
 	if (tk_has_option(change, "mask"))
 		change_masks(d, relid, before, stored);
 	if (tk_has_option(change, "columns"))

@@ -28,7 +28,7 @@ extern void tk_include_table(const TkDefinition *d, Oid relid, Jsonb *options, O
 
 /*
  * The same for a table that joins by itself, with the rights of the pipeline's owner.  The options may be those of another
- * table, and so may hide columns that this one lacks.
+ * table, and so may hide columns that this one lacks.  Those of its rule in table_rules are added.
  */
 extern void tk_admit_table(const TkDefinition *d, Oid relid, Jsonb *options);
 
@@ -47,8 +47,9 @@ extern Oid	tk_try_hold_up_writers(const List *tables);
 /*
  * For kafka.check(): raises the error that tk_include_table() would raise for a table of a pipeline that doesn't exist.
  * Returns the row filter of its option where, or NULL.  This one is called outside of privileged sections.
+ * by_rule: the table would join by itself, and has a rule in table_rules.
  */
-extern Node *tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options);
+extern Node *tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options, bool by_rule);
 
 /*
  * Makes the pipeline's own publications agree with the options of its tables,

@@ -20,13 +20,16 @@
 
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
+#include "server/catalog/proposals.h"
 #include "server/catalog/relay_copies.h"
 #include "server/catalog/warning_hints.h"
 #include "server/oids.h"
+#include "server/options/option_values.h"
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/selection.h"
+#include "sql/tables/table_rules.h"
 #include "sql/warnings/review.h"
 
 const char *
@@ -95,6 +98,25 @@ review_missing_types(TkReview *review)
 	}
 }
 
+/* An outbox joins by table_rules even if its columns don't fit, so that no event is lost. */
+static void
+review_ruled_outbox(TkReview *review)
+{
+	const TkSentTable *table = review->table;
+	const TkTableRule *rule = table->entry->outbox && review->member == review->root ?
+	tk_find_table_rule(table->d, table->relid) : NULL;
+	const char *column = rule != NULL ? tk_check_outbox(table->d, table->relid, table->entry->layout, 0) : NULL;
+
+	if (column != NULL)
+		tk_add_finding(review, TK_WARNING_NOT_SENT,
+					   psprintf("column \"%s\" of outbox %s is missing or has an unfit type, so its events can't be "
+								"sent; " TK_BY_TABLE_RULE " %s", column, tk_qualified_name(table->relid),
+								tk_format_options(rule->options)),
+					   psprintf("Alter the table%s before its first event, or name other columns: %s.",
+								tk_where_to_alter(table->relid),
+								tk_propose_table_options(table->d, table->relid, "{\"outbox\": <options>}")));
+}
+
 /* A member has only the first finding of each kind, so a hidden key comes before a column that isn't sent. */
 static void (*const reviewers[]) (TkReview *review) =
 {
@@ -105,6 +127,7 @@ static void (*const reviewers[]) (TkReview *review) =
 		tk_review_partition_by,
 		tk_review_children,
 		tk_review_outbox,
+		review_ruled_outbox,
 };
 
 /*
