@@ -1,6 +1,6 @@
 --
--- The option table_rules: bad rules, precedence, rules that don't fit, and a publication of the user's.
--- test/t/managed/relay_table_rules.pl has relays, outboxes that stop a pipeline, rights and dumps.
+-- The option table_rules: bad rules, precedence, rules that don't fit, rights, and a publication of the user's.
+-- test/t/managed/relay_table_rules.pl has relays, outboxes that stop a pipeline, and dumps.
 --
 \set include `echo "${PG_ABS_SRCDIR:-.}/sql/include"`
 \i :include/records.sql
@@ -84,8 +84,18 @@ CREATE TABLE s.pay_4 (id int PRIMARY KEY);
 SELECT set_rules('[{"pattern": "s[.]pay_4", "options": {"operations": "insert"}}]');
 TABLE stored;
 TABLE unsent;
+
+-- Another role that runs DDL learns nothing of a rule.
+CREATE ROLE regress_migrator;
+GRANT ALL ON SCHEMA s TO regress_migrator;
+SELECT set_rules('[{"pattern": "s[.]secret", "options": {"key": "hush"}}]');
+SET ROLE regress_migrator;
+CREATE TABLE s.secret (id int PRIMARY KEY);
+RESET ROLE;
+SELECT reason FROM unsent;
 CALL kafka.drop_pipeline('regress_tr');
 DROP SCHEMA s CASCADE;
+DROP ROLE regress_migrator;
 
 -- With a user's publication a table joins at CREATE TABLE or ALTER PUBLICATION. check() predicts which one waits.
 CREATE TABLE pay_5 (id int PRIMARY KEY, card text);
@@ -95,7 +105,8 @@ CALL kafka.create_pipeline('regress_tp', 'kafka', publication => 'ruled',
 	options => '{"table_rules": [{"pattern": ".*", "options": {"where": "id > 0"}}]}');
 \set options '{"envelope": "plain", "metadata_headers": false, "topic_partitions": 1, "table_rules": '
 \set options :options '[{"pattern": ".*pay_.*", "options": {"topic": "regress_tp.pay", "mask": {"card": "omit"}}}]}'
-SELECT item, state, left(found, 60) FROM kafka.check('kafka', 'regress_tp', NULL, 'ruled', :'options') WHERE item ~ '^table';
+SELECT item, state, left(found, 60) FROM kafka.check('kafka', 'regress_tp', NULL, 'ruled', :'options')
+WHERE item ~ '^table';
 CALL kafka.create_pipeline('regress_tp', 'kafka', publication => 'ruled', options => :'options');
 ALTER PUBLICATION ruled ADD TABLE pay_2;
 INSERT INTO pay_2 VALUES (2, '4712');
@@ -110,7 +121,8 @@ DROP TABLE pay_2, pay_5, pay_6;
 
 -- The rows of CREATE TABLE AS go by the rule too. A waiting table can get options of its own.
 CREATE PUBLICATION ruled FOR ALL TABLES WITH (publish = 'insert');
-CALL kafka.create_pipeline('regress_ta', 'kafka', publication => 'ruled', options => replace(:'options', '_tp', '_ta')::jsonb);
+CALL kafka.create_pipeline('regress_ta', 'kafka', publication => 'ruled',
+	options => replace(:'options', '_tp', '_ta')::jsonb);
 CREATE TABLE pay_7 AS SELECT 7 AS id, '4717' AS card_number;
 CREATE TABLE pay_8 AS SELECT 8 AS id, '4718' AS card;
 SELECT * FROM records('regress_ta.pay');

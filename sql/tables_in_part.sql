@@ -114,6 +114,10 @@ CALL kafka.create_pipeline('regress_author', 'kafka', tables => '{spied}');
 SELECT kafka.set_table('regress_author', 'spied', '{"where": "''{1}''::public.spy[] IS NOT NULL"}');
 SELECT kafka.set_table('regress_author', 'spied', '{"where": "spies = ''{1}''"}');
 SELECT kafka.set_table('regress_author', 'spied', '{"where": "public.whoami(id)"}');
+-- The table's owner has chosen that function, so it doesn't get the rights of a superuser who sets the condition.
+RESET ROLE;
+SELECT kafka.set_table('regress_author', 'spied', '{"where": "spies = ''{1}''"}');
+SET ROLE regress_author;
 -- Only what one owns
 SELECT kafka.add_table('regress_author', 'log', '{"operations": "insert"}');
 \echo :SQLSTATE

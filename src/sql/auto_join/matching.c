@@ -113,7 +113,10 @@ tk_apply_table_rule(const TkDefinition *d, Oid relid)
 	if (refusal != NULL)
 		tk_warn_of_refusal(d, relid, d->publication != NULL ? TK_BY_PUBLICATION : TK_BY_PATTERN, refusal);
 	else if (waits)
+	{
+		tk_warn_of_used_topic(d, relid);
 		tk_copy_attached(d, relid);
+	}
 }
 
 void

@@ -775,6 +775,8 @@ tk_retry_table_rules(Oid relid)
 	Privileged	saved;
 	ListCell   *lc;
 
+	if (get_rel_relkind(relid) != RELKIND_RELATION && get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE)
+		return;
 	tk_begin_section(&saved);
 	foreach(lc, tk_definitions_at_home())
 	{

@@ -1,5 +1,5 @@
-# The option table_rules behind a relay that stores some tables, at an adoption, in a dump, and for a role without
-# rights on the pipeline. sql/table_rules.sql has the precedence of options, and the errors.
+# The option table_rules behind a relay that stores some tables, and at an adoption. The long tier also restores a
+# dump. sql/table_rules.sql has the precedence of options, the errors and the rights.
 use strict;
 use warnings;
 
@@ -73,20 +73,23 @@ SELECT kafka.relay_list_differences(p) FROM kafka.pipeline p;
 ROLLBACK;
 SQL
 
-if (is_check_all())
+if (!is_check_all())
 {
-	my $heir = new_relay('heir');
-
-	wait_until { query($source, q(SELECT count(*) FROM kafka_relay_later.message m WHERE m::text ~ 'odd_outbox')) }
-	'the notes';
-	lose_relay($relay, $source);
-	create_relay($heir, 'later', $source, qq(options => '{$store, "adopt": true}'));
-	create_pipeline($heir, 'later', options => \%options, settle => 0);
-	my $reason = wait_until { (pipeline_field($heir, 'later', 'reason') =~ /^(sends nothing.*)/)[0] } 'the heir to wait';
-	like($reason, qr/did not hide column "card" in this way for table public.first_pay/,
-		'a successor with the same rules waits');
-	$relay = $heir;
+	done_testing();
+	exit;
 }
+
+my $heir = new_relay('heir');
+
+wait_until { query($source, q(SELECT count(*) FROM kafka_relay_later.message m WHERE m::text ~ 'odd_outbox')) }
+'the notes';
+lose_relay($relay, $source);
+create_relay($heir, 'later', $source, qq(options => '{$store, "adopt": true}'));
+create_pipeline($heir, 'later', options => \%options, settle => 0);
+my $reason = wait_until { (pipeline_field($heir, 'later', 'reason') =~ /^(sends nothing.*)/)[0] } 'the heir to wait';
+like($reason, qr/did not hide column "card" in this way for table public.first_pay/,
+	'a successor with the same rules waits');
+$relay = $heir;
 
 # Without a relay
 my %in = (database => 'direct');
