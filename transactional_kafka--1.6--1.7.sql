@@ -731,7 +731,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	UNION ALL
 	SELECT format('did not hide column "%s" in this way', h.name)
 	FROM kafka.pipeline_table o, jsonb_to_recordset(own -> 'hidden') h (number integer, name text, mask jsonb)
-	WHERE o.pipeline_id = p.pipeline_id AND o."table" = root
+	WHERE o.pipeline_id = p.pipeline_id AND o."table" = root AND (o.kept_hidden ? h.name) IS NOT TRUE
 		AND (o.options -> 'mask' ? h.name OR o.options #> '{columns, except}' ? h.name
 			OR h.name = ANY (regexp_split_to_array(o.options #>> '{columns, except}', ' *, *')))
 		AND NOT EXISTS (SELECT FROM jsonb_to_recordset(lost -> 'hidden') l (number integer, name text, mask jsonb)

@@ -79,6 +79,21 @@ if (!is_check_all())
 	exit;
 }
 
+if ($relay->pg_version >= 15)
+{
+	my $rule = { pattern => '.*_eu', options => { topic => 'later.eu', where => "region = 'eu'", key => ['region'] } };
+
+	push @rules, $rule;
+	query($relay, sprintf q(SELECT kafka.alter_pipeline('later', %s)), quote(encode_json({ table_rules => \@rules })));
+	query($source, <<"SQL") foreach qw(stored supplied);
+CREATE TABLE ${_}_eu (id text PRIMARY KEY, region text);
+INSERT INTO ${_}_eu VALUES ('$_', 'eu'), ('hidden', 'us');
+ALTER TABLE ${_}_eu REPLICA IDENTITY FULL
+SQL
+	is(list_payloads('eu'), '{"id":"stored","region":"eu"} {"id":"supplied","region":"eu"}',
+		'a table joins with its condition when it gets the replica identity for that');
+}
+
 my $heir = new_relay('heir');
 
 wait_until { query($source, q(SELECT count(*) FROM kafka_relay_later.message m WHERE m::text ~ 'odd_outbox')) }
@@ -98,7 +113,8 @@ my $where = $relay->pg_version >= 15 ? [ { pattern => '.*spied', options => { wh
 query($relay, 'CREATE DATABASE direct; CREATE DATABASE restored; CREATE ROLE migrator');
 create_server($relay, %in);
 query($relay, 'GRANT CREATE ON SCHEMA public TO migrator; CREATE PUBLICATION everything FOR ALL TABLES', %in);
-create_pipeline($relay, 'later_own', %in, options => { %options, table_rules => [ @rules, @$where ] });
+create_pipeline($relay, 'later_own', %in,
+	options => { %options, set_replica_identity => \1, table_rules => [ @rules, @$where ] });
 create_pipeline($relay, 'later_all', %in, options => \%options, publication => 'everything');
 
 my ($status, undef, $messages) = $relay->psql('direct', <<'SQL');
@@ -114,6 +130,19 @@ like($messages, qr/table public.odd_pay can't be sent as it is/, 'that role gets
 unlike($messages, qr/card|payload|later\.|spies/, 'the WARNING tells nothing of the rules');
 like(query($relay, q(SELECT reason FROM kafka.warnings WHERE "table" = 'spied'::regclass), %in),
 	qr/run by migrator/, "the functions of that role don't run as the pipeline's owner") if @$where;
+
+my $migration = open_session($relay, 'direct');
+
+$migration->("BEGIN; CREATE TABLE late (id int PRIMARY KEY, card text); INSERT INTO late VALUES (1, 'secret')");
+query($relay, q(SELECT kafka.alter_pipeline(pipeline, jsonb_build_object('table_rules', options -> 'table_rules'
+	|| '{"pattern": "public.late", "options": {"mask": {"card": "omit"}}}')) FROM kafka.pipelines), %in);
+$migration->('COMMIT');
+settle($relay, $_, %in) foreach qw(later_own later_all);
+is(join(' ', map { $_->{payload} } map { consume("later_$_.public.late") } qw(own all)), '{"id":1} {"id":1}',
+	'a new rule applies to a table whose transaction was open');
+is(query($relay, q(CREATE TABLE keyless_outbox (id int, aggregateid text, payload text);
+	SELECT relreplident FROM pg_class WHERE relname = 'keyless_outbox'; DROP TABLE keyless_outbox), %in),
+	'd', 'set_replica_identity leaves an outbox alone');
 
 my $dump = PostgreSQL::Test::Utils::tempdir() . '/dump';
 my $sent = q(SELECT pipeline, "table", mask FROM kafka.pipeline_tables WHERE "table"::text ~ '_' ORDER BY 1, "table"::text);
