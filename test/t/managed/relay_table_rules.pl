@@ -17,6 +17,11 @@ my @rules   = (
 	{ pattern => '.*_pay', options => { topic => 'later.pay', mask => { card => 'omit' }, auto_delete => ['replaced'] } });
 my %options = (include => 'public.*', envelope => 'plain', topic_partitions => 1, table_rules => \@rules);
 
+sub set_rules
+{
+	return query($relay, sprintf q(SELECT kafka.alter_pipeline('later', %s)), quote(encode_json({ table_rules => \@_ })));
+}
+
 sub list_payloads
 {
 	my ($topic) = @_;
@@ -35,7 +40,7 @@ sub list_unsent
 query($source, 'CREATE TABLE first_pay (id int PRIMARY KEY, card text)');
 create_relay($relay, 'later', $source, "options => '{$store}'");
 create_pipeline($relay, 'later', options => { %options, table_rules => [] });
-query($relay, sprintf q(SELECT kafka.alter_pipeline('later', %s)), quote(encode_json({ table_rules => \@rules })));
+set_rules(@rules);
 
 query($source, <<"SQL") foreach qw(stored supplied);
 BEGIN;
@@ -83,8 +88,7 @@ if ($relay->pg_version >= 15)
 {
 	my $rule = { pattern => '.*_eu', options => { topic => 'later.eu', where => "region = 'eu'", key => ['region'] } };
 
-	push @rules, $rule;
-	query($relay, sprintf q(SELECT kafka.alter_pipeline('later', %s)), quote(encode_json({ table_rules => \@rules })));
+	set_rules(@rules, $rule);
 	query($source, <<"SQL") foreach qw(stored supplied);
 CREATE TABLE ${_}_eu (id text PRIMARY KEY, region text);
 INSERT INTO ${_}_eu VALUES ('$_', 'eu'), ('hidden', 'us');
@@ -103,7 +107,7 @@ create_relay($heir, 'later', $source, qq(options => '{$store, "adopt": true}'));
 create_pipeline($heir, 'later', options => \%options, settle => 0);
 my $reason = wait_until { (pipeline_field($heir, 'later', 'reason') =~ /^(sends nothing.*)/)[0] } 'the heir to wait';
 like($reason, qr/did not hide column "card" in this way for table public.first_pay/,
-	'a successor with the same rules waits');
+	'a successor waits if a rule would change a table');
 $relay = $heir;
 
 # Without a relay
