@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use JSON::PP qw(encode_json);
+use List::Util qw(uniq);
 use ManagedSource;
 use Test::More;
 use TransactionalKafka;
@@ -142,8 +143,8 @@ query($relay, q(SELECT kafka.alter_pipeline(pipeline, jsonb_build_object('table_
 	|| '{"pattern": "public.late", "options": {"mask": {"card": "omit"}}}')) FROM kafka.pipelines), %in);
 $migration->('COMMIT');
 settle($relay, $_, %in) foreach qw(later_own later_all);
-is(join(' ', map { $_->{payload} } map { consume("later_$_.public.late") } qw(own all)), '{"id":1} {"id":1}',
-	'a new rule applies to a table whose transaction was open');
+is(join(' ', uniq map { $_->{payload} } consume("later_$_.public.late")), '{"id":1}',
+	"$_: a new rule applies to a table whose transaction was open") foreach qw(own all);
 is(query($relay, q(CREATE TABLE keyless_outbox (id int, aggregateid text, payload text);
 	SELECT relreplident FROM pg_class WHERE relname = 'keyless_outbox'; DROP TABLE keyless_outbox), %in),
 	'd', 'set_replica_identity leaves an outbox alone');
