@@ -112,7 +112,7 @@ check_rule(const TkDefinition *d, const TkTableRule *rule, const char *what)
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("option \"%s\" of %s can't be set with the route \"outbox\"", choice ? choice : "children", what),
 				 errdetail("An outbox that this option doesn't fit would lose its events."),
-				 errhint("Leave it out of the rule, and give it to the outbox by kafka.set_table().")));
+				 errhint("Leave it out of the rule, and give it to the outbox after that has joined.")));
 	if (d->publication != NULL && (table->where != NULL || table->except))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
