@@ -297,7 +297,8 @@ tk_check_pipeline_options(Jsonb *options, const char *what)
 		const TkTableRule *rule = (const TkTableRule *) lfirst(lc);
 
 		tk_check_patterns(list_make1(rule->pattern), "table_rules", what);
-		(void) tk_parse_table_options(rule->options, psprintf("table rule %d of %s", foreach_current_index(lc) + 1, what));
+		(void) tk_parse_table_options(rule->options,
+									  psprintf("table rule %d of %s", foreach_current_index(lc) + 1, what));
 	}
 	tk_check_topic_rules(alone.routing.naming.rules, what);
 	tk_check_hosts(alone.hosts, what);

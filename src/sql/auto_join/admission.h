@@ -25,7 +25,8 @@ typedef struct TkJoin
 
 /*
  * Gives the table its options, and publishes it unless the pipeline has a user's publication.  Returns NULL on success.
- * Otherwise the error is returned.  Then nothing has changed, except that a table with a rule in table_rules is not sent.
+ * Otherwise the error is returned.  Then nothing has changed, except that a table with a rule in table_rules is kept
+ * out even if it was published before.
  */
 extern ErrorData *tk_try_join(const TkDefinition *d, const TkJoin *join);
 

@@ -248,7 +248,9 @@ find_waiting_entry(const TkDefinition *d, Oid relid)
 	own = vacated != NULL ? vacated->options : tk_pick_option(tk_find_selection(d, relid), "columns", "columns");
 
 	/* The types of a stranger's table could run functions while the rule's option where is analysed. */
-	return tk_make_table_entry(relid, tk_is_table_of(relid, d->owner) ? tk_add_ruled_options(d, relid, own) : own, d->name);
+	if (tk_is_table_of(relid, d->owner))
+		own = tk_add_ruled_options(d, relid, own);
+	return tk_make_table_entry(relid, own, d->name);
 }
 
 /* Will the table be sent as the given one?  The option children that causes this may not be stored yet. */

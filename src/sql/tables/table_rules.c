@@ -110,7 +110,8 @@ check_rule(const TkDefinition *d, const TkTableRule *rule, const char *what)
 	if (table->layout != NULL && (choice != NULL || table->children))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("option \"%s\" of %s can't be set with the route \"outbox\"", choice ? choice : "children", what),
+				 errmsg("option \"%s\" of %s can't be set with the route \"outbox\"",
+						choice != NULL ? choice : "children", what),
 				 errdetail("An outbox that this option doesn't fit would lose its events."),
 				 errhint("Leave it out of the rule, and give it to the outbox after that has joined.")));
 	if (d->publication != NULL && (table->where != NULL || table->except))

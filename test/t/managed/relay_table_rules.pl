@@ -15,12 +15,14 @@ my $store   = '"confirm": "kafka", "store": "public.stored_.*"';
 my $columns = 'id int, aggregateid text, payload text';
 my @rules   = (
 	{ pattern => '.*_outbox', options => { route => 'outbox', outbox => { topic => 'later.events' } } },
-	{ pattern => '.*_pay', options => { topic => 'later.pay', mask => { card => 'omit' }, auto_delete => ['replaced'] } });
+	{ pattern => '.*_pay',
+		options => { topic => 'later.pay', mask => { card => 'omit' }, auto_delete => ['replaced'] } });
 my %options = (include => 'public.*', envelope => 'plain', topic_partitions => 1, table_rules => \@rules);
 
 sub set_rules
 {
-	return query($relay, sprintf q(SELECT kafka.alter_pipeline('later', %s)), quote(encode_json({ table_rules => \@_ })));
+	return query($relay, sprintf q(SELECT kafka.alter_pipeline('later', %s)),
+		quote(encode_json({ table_rules => \@_ })));
 }
 
 sub list_payloads
@@ -61,7 +63,8 @@ is(list_unsent(), 'odd_outbox', 'an outbox that lacks a column has a warning');
 
 query($source, q(INSERT INTO odd_outbox VALUES (1, 'k', 'odd'); DELETE FROM odd_outbox));
 is_stopped($relay, 'later', 'failed', 'has no column "payload"');
-query($relay, q(SELECT kafka.set_table('later', 'odd_outbox', '{"outbox": {"topic": "later.events", "payload": "body"}}')));
+query($relay, q(SELECT kafka.set_table('later', 'odd_outbox',
+	'{"outbox": {"topic": "later.events", "payload": "body"}}')));
 query($relay, q(CALL kafka.resume('later')));
 is(list_payloads('events'), 'odd stored supplied', 'the event that has stopped the pipeline is not lost');
 is(list_unsent(), '', 'no warning is left');
@@ -150,7 +153,8 @@ is(query($relay, q(CREATE TABLE keyless_outbox (id int, aggregateid text, payloa
 	'd', 'set_replica_identity leaves an outbox alone');
 
 my $dump = PostgreSQL::Test::Utils::tempdir() . '/dump';
-my $sent = q(SELECT pipeline, "table", mask FROM kafka.pipeline_tables WHERE "table"::text ~ '_' ORDER BY 1, "table"::text);
+my $sent = q(SELECT pipeline, "table", mask FROM kafka.pipeline_tables
+	WHERE "table"::text ~ '_' ORDER BY 1, "table"::text);
 
 $relay->command_ok([ 'pg_dump', '-Fc', '-f', $dump, 'direct' ], 'a dump with tables that their rules do not fit');
 query($relay, "CALL kafka.drop_pipeline('later_$_')", %in) foreach qw(own all);
