@@ -323,7 +323,7 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline, pg_lsn) IS 'internal: why a pipeline waits for the user';
 
 CREATE FUNCTION kafka.relay_choose_blocks(c kafka.relay_supply, demand jsonb, plan jsonb) RETURNS oid
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN CASE WHEN c.by_keys OR demand ? 'is_outbox' OR demand ? 'lacks_updates' AND plan @> '{"has_toasted": true}'
 			THEN NULL

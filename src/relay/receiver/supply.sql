@@ -70,7 +70,7 @@ COMMENT ON FUNCTION kafka.relay_take_wanted(kafka.relay_supply, smallint[], inte
 -- Returns the source's file if a snapshot goes by blocks, and NULL if it goes by keys.  See "Snapshots by blocks" in
 -- ../README.
 CREATE FUNCTION kafka.relay_choose_blocks(c kafka.relay_supply, demand jsonb, plan jsonb) RETURNS oid
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN CASE WHEN c.by_keys OR demand ? 'is_outbox' OR demand ? 'lacks_updates' AND plan @> '{"has_toasted": true}'
 			THEN NULL
