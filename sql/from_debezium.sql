@@ -178,6 +178,14 @@ transforms.unwrap.type=io.debezium.transforms.ExtractNewRecordState
 transforms.unwrap.add.field=op
 $$);
 
+-- ExtractChangedRecordState needs both rows, so it must come before ExtractNewRecordState.
+SELECT regexp_replace(pg_temp.script(E'table.include.list=shop.orders\ntransforms=' || chain || $$
+transforms.u.type=io.debezium.transforms.ExtractNewRecordState
+transforms.c.type=io.debezium.transforms.ExtractChangedRecordState
+transforms.c.header.changed.name=Changed
+transforms.c.header.unchanged.name=$$ || other), '^.*("changed_header".*)"envelope".*$', '\1')
+FROM (VALUES ('c,u', 'Same'), ('c,u', ''), ('u,c', ''), ('c,u', 'pg.op')) v (chain, other);
+
 -- Which tables the lists select, and Java's patterns
 CREATE FUNCTION pg_temp.selected(lines text) RETURNS text LANGUAGE sql AS $$
 	SELECT CASE WHEN o IS NULL THEN split_part(pg_temp.script(lines), E'\n', 2) ELSE (

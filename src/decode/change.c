@@ -133,6 +133,8 @@ mask_and_emit(const TkTuples *tuples, const TkChange *change)
 
 	if (row.change.relation->masked)
 		tk_apply_masks(&row.change);
+	row.change.changed = unlikely(tk_has_change_headers(&tk_pipeline->options->layout)) ?
+		tk_find_changed_columns(&row.change) : NULL;
 	if (unlikely(any_bytes))
 		tk_warn_of_invalid_bytes(&row.change, tuples->relation);
 	tk_emit_row(&row);

@@ -1,6 +1,6 @@
 /*
  * unchanged.h
- *	  Finds the UPDATEs that the option skip_unchanged leaves out.
+ *	  Compares the rows of an UPDATE, for the options skip_unchanged, changed_header and unchanged_header.
  */
 #ifndef TK_UNCHANGED_H
 #define TK_UNCHANGED_H
@@ -11,5 +11,8 @@
 
 /* Would the change's record tell consumers nothing new?  Its masks must not be applied yet. */
 extern bool tk_changes_nothing(const TkTuples *tuples, const TkChange *change);
+
+/* Returns the value for TkChange.changed.  The change's masks must be applied already. */
+extern const bool *tk_find_changed_columns(const TkChange *change);
 
 #endif							/* TK_UNCHANGED_H */

@@ -222,6 +222,7 @@ typedef struct TkChange
 	const TkValue *old;			/* relation->ncolumns values; undefined if old_kind is 0 */
 	const TkValue *new;			/* for INSERT and UPDATE */
 	uint64_t	lsn;			/* position of the change's WAL record */
+	const bool *changed;		/* for each column of an UPDATE, if a header needs that; NULL: it isn't known */
 } TkChange;
 
 /* The numbers that all records of a transaction repeat.  Only the encoders use them; they need no reset. */

@@ -14,6 +14,7 @@ typedef enum TkTransformKind
 {
 	TK_TRANSFORM_ROUTE,			/* RegexRouter */
 	TK_TRANSFORM_LOGICAL_ROUTE, /* ByLogicalTableRouter */
+	TK_TRANSFORM_CHANGES,		/* ExtractChangedRecordState */
 	TK_TRANSFORM_UNWRAP,		/* ExtractNewRecordState */
 	TK_TRANSFORM_REPLACE_FIELD, /* ReplaceField$Value */
 	TK_TRANSFORM_EXTRACT_KEY,	/* ExtractField$Key */
@@ -56,6 +57,7 @@ tk_write_rule(const char *pattern, const char *topic)
 }
 
 /* unwrap.c */
+extern void tk_translate_changes(TkConnector *c, const TkTransform *transform);
 extern void tk_translate_unwrap(TkConnector *c, const TkTransform *transform);
 extern void tk_translate_replace_field(TkConnector *c, const TkTransform *transform);
 extern void tk_translate_extract_key(TkConnector *c, const TkTransform *transform);

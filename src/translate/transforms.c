@@ -26,6 +26,7 @@ typedef struct TransformClass
 static const TransformClass classes[] = {
 	{CONNECT "RegexRouter", TK_TRANSFORM_ROUTE},
 	{DEBEZIUM "ByLogicalTableRouter " DEBEZIUM "ToLogicalTopicRouter", TK_TRANSFORM_LOGICAL_ROUTE},
+	{DEBEZIUM "ExtractChangedRecordState", TK_TRANSFORM_CHANGES},
 	{DEBEZIUM "ExtractNewRecordState " DEBEZIUM "UnwrapFromEnvelope", TK_TRANSFORM_UNWRAP},
 	{CONNECT "ReplaceField$Value", TK_TRANSFORM_REPLACE_FIELD},
 	{CONNECT "ExtractField$Key", TK_TRANSFORM_EXTRACT_KEY},
@@ -151,6 +152,10 @@ find_misorder(const TkTransform *transform, int before)
 		return "it follows another one of its kind";
 	if (transform->kind == TK_TRANSFORM_REPLACE_FIELD)
 		return unwrapped ? NULL : "it needs ExtractNewRecordState before it";
+	if (transform->kind == TK_TRANSFORM_CHANGES)
+		return unwrapped ? "it follows ExtractNewRecordState" : NULL;
+	if (transform->kind == TK_TRANSFORM_OUTBOX && (before & (1 << TK_TRANSFORM_CHANGES)))
+		return "it follows ExtractChangedRecordState";
 	if (transform->kind == TK_TRANSFORM_EXTRACT_KEY || transform->kind == TK_TRANSFORM_UNWRAP)
 		return NULL;
 	if (unwrapped || (before & (1 << TK_TRANSFORM_EXTRACT_KEY)))
@@ -350,6 +355,8 @@ translate_transform(TkConnector *c, const TkTransform *transform)
 		tk_translate_replace_field(c, transform);
 	else if (!applies_to_all(c, transform))
 		return;
+	else if (transform->kind == TK_TRANSFORM_CHANGES)
+		tk_translate_changes(c, transform);
 	else if (transform->kind == TK_TRANSFORM_UNWRAP)
 		tk_translate_unwrap(c, transform);
 	else

@@ -1,6 +1,7 @@
 /*
  * unwrap.c
- *	  The transformations that change the form of records: ExtractNewRecordState, ReplaceField and ExtractField.
+ *	  The transformations that change the form of records: ExtractChangedRecordState, ExtractNewRecordState,
+ *	  ReplaceField and ExtractField.
  */
 #include "postgres.h"
 
@@ -126,6 +127,24 @@ translate_additions(TkConnector *c, const TkTransform *unwrap, const char *what)
 	}
 	if (entries != NIL)
 		tk_add_option(c, setting, psprintf("add_%s", what), tk_write_strings(entries));
+}
+
+/* which: "changed" or "unchanged".  Debezium adds no header with a blank name. */
+static void
+translate_change_header(TkConnector *c, const TkTransform *transform, const char *which)
+{
+	char	   *setting = tk_setting_of(transform, psprintf("header.%s.name", which));
+	const char *name = tk_take(c, setting, NULL);
+
+	if (name != NULL)
+		tk_add_option(c, setting, psprintf("%s_header", which), tk_write_string(name));
+}
+
+void
+tk_translate_changes(TkConnector *c, const TkTransform *transform)
+{
+	translate_change_header(c, transform, "changed");
+	translate_change_header(c, transform, "unchanged");
 }
 
 void

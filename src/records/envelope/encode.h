@@ -29,7 +29,7 @@ typedef struct TkHeader
 	TkSpan		value;
 } TkHeader;
 
-#define TK_MAX_HEADERS	32
+#define TK_MAX_HEADERS	33		/* the most are on a tombstone of the envelope "unwrapped" */
 #define TK_MAX_RECORDS	3		/* the most come from a changed key: delete, tombstone, create */
 
 typedef struct TkRecord

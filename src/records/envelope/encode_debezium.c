@@ -48,7 +48,7 @@ append_event(const TkEncodeOptions *options, const TkEventPlan *plan, TkTransact
 
 /* other_key: for the header of a changed key; null: the key is the same */
 static inline TkRecord *
-add_record(const TkEncodeOptions *options, TkTransaction *transaction, char op,
+add_record(const TkEncodeOptions *options, TkTransaction *transaction, const TkChange *change, char op,
 		   TkSpan key, TkSpan other_key, TkSpan value, TkBuffer *out, TkRecord *record)
 {
 	transaction->sequence++;
@@ -59,6 +59,8 @@ add_record(const TkEncodeOptions *options, TkTransaction *transaction, char op,
 		tk_record_add_header(record, op == 'd' ? "__debezium.newkey" : "__debezium.oldkey", other_key);
 	if (options->layout.context_headers)
 		tk_record_add_context(record, options, out);
+	if (tk_has_change_headers(&options->layout))
+		tk_add_change_headers(&options->layout, change, op, out, record);
 	return record;
 }
 
@@ -84,13 +86,13 @@ encode_key_change(const TkEncodeOptions *options, const TkEventPlan *plan, TkTra
 	if (options->layout.deletes != TK_DELETES_DROP)
 	{
 		value = append_event(options, plan, transaction, change, 'd', out, &unknown);
-		add_record(options, transaction, 'd', old_key, new_header, value, out, &records[n++]);
+		add_record(options, transaction, change, 'd', old_key, new_header, value, out, &records[n++]);
 		if (options->tombstones && change->relation->nkeys > 0)
-			add_record(options, transaction, 'd', old_key, new_header, TK_NULL_SPAN, out, &records[n++]);
+			add_record(options, transaction, change, 'd', old_key, new_header, TK_NULL_SPAN, out, &records[n++]);
 	}
 
 	value = append_event(options, plan, transaction, change, 'c', out, &unknown);
-	record = add_record(options, transaction, 'c', new_key, old_header, value, out, &records[n++]);
+	record = add_record(options, transaction, change, 'c', new_key, old_header, value, out, &records[n++]);
 	tk_add_row_headers(&plan->row, change, unknown, out, record);
 	return n;
 }
@@ -129,11 +131,11 @@ debezium_encode(const TkEncodeOptions *options, const void *plan, TkTransaction 
 			break;
 	}
 	value = append_event(options, p, transaction, change, op, out, &unknown);
-	record = add_record(options, transaction, op, key, TK_NULL_SPAN, value, out, &records[n++]);
+	record = add_record(options, transaction, change, op, key, TK_NULL_SPAN, value, out, &records[n++]);
 	if (op == 'c' || op == 'u' || op == 'r')
 		tk_add_row_headers(&p->row, change, unknown, out, record);
 	if (op == 'd' && tk_needs_tombstone(options, key))
-		add_record(options, transaction, op, key, TK_NULL_SPAN, TK_NULL_SPAN, out, &records[n++]);
+		add_record(options, transaction, change, op, key, TK_NULL_SPAN, TK_NULL_SPAN, out, &records[n++]);
 	return n;
 }
 

@@ -49,6 +49,7 @@ add_row(const TkEncodeOptions *options, const TkRowPlan *plan, TkTransaction *tr
 	int			unknown = tk_append_new_row(plan, change, out);
 
 	add_record(options, transaction, op, key, tk_end_value(plan, out, start), out, record);
+	tk_add_change_headers(&options->layout, change, op, out, record);
 	tk_add_row_headers(plan, change, unknown, out, record);
 }
 

@@ -685,6 +685,38 @@ tk_add_row_headers(const TkRowPlan *plan, const TkChange *change, int unknown, T
 	add_names(out, start, "pg.json_null", record);
 }
 
+/* Names the sent columns whose entries in "changed" have the wanted value.  Without entries the array is empty. */
+static void
+add_change_header(const TkRelation *relation, const bool *changed, bool wanted, const char *header, TkBuffer *out,
+				  TkRecord *record)
+{
+	const TkRowPlan *plan = relation->plan;
+	size_t		start = out->len;
+
+	for (int i = 0; changed != NULL && i < relation->ncolumns; i++)
+	{
+		if (plan->columns[i].sent && changed[i] == wanted)
+			append_name(out, start, relation->columns[i].name);
+	}
+	if (out->len == start)
+		tk_buffer_char(out, '[');
+	add_names(out, start, header, record);
+}
+
+/* An empty array says that no column has changed.  Debezium writes it also where it has not compared any. */
+void
+tk_add_change_headers(const TkLayout *layout, const TkChange *change, char op, TkBuffer *out, TkRecord *record)
+{
+	const bool *changed = op == 'u' ? change->changed : NULL;
+
+	if (changed == NULL && !layout->like_debezium)
+		return;
+	if (layout->changed_header != NULL)
+		add_change_header(change->relation, changed, true, layout->changed_header, out, record);
+	if (layout->unchanged_header != NULL)
+		add_change_header(change->relation, changed, false, layout->unchanged_header, out, record);
+}
+
 void
 tk_add_cut_header(const TkRelation *relation, const TkValue *row, const char *header, TkBuffer *out, TkRecord *record)
 {

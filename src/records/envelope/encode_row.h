@@ -258,6 +258,10 @@ extern TkSpan tk_end_value(const TkRowPlan *plan, TkBuffer *out, size_t start);
 extern void tk_add_row_headers(const TkRowPlan *plan, const TkChange *change, int unknown, TkBuffer *out,
 							   TkRecord *record);
 
+/* Adds the headers of the options changed_header and unchanged_header.  "op" is that of the record. */
+extern void tk_add_change_headers(const TkLayout *layout, const TkChange *change, char op, TkBuffer *out,
+								  TkRecord *record);
+
 /* Stands for a value that emit/cut.c has taken out of a row. */
 extern const TkValue tk_cut_value;
 

@@ -234,6 +234,7 @@ make_record(const TkEncodeOptions *options, const TkEvent *event, TkSpan key, Tk
 	if (!tk_span_is_null(other_key))
 		tk_record_add_header(record, event->op == 'd' ? "__debezium.newkey" : "__debezium.oldkey", other_key);
 	tk_record_add_context(record, options, out);
+	tk_add_change_headers(&options->layout, event->change, event->op, out, record);
 	add_headers(options, event, false, out, record);
 }
 

@@ -84,7 +84,17 @@ typedef struct TkLayout
 	bool		like_debezium;	/* Debezium's conventions hold also where ours tell more */
 	bool		snapshot_is_null;	/* source.snapshot of a change is null, and not its default "false" */
 	bool		context_headers;	/* add the headers __debezium.context.* */
+	char	   *changed_header; /* names the columns that an UPDATE has changed; NULL: there is no such header */
+	char	   *unchanged_header;	/* the same for the other columns */
 } TkLayout;
+
+#define TK_HEADER_NAME_MAX 255
+
+static inline bool
+tk_has_change_headers(const TkLayout *layout)
+{
+	return layout->changed_header != NULL || layout->unchanged_header != NULL;
+}
 
 /* Returns the name that a field has in values. */
 extern const char *tk_rename_field(const TkRenames *renames, const char *name);

@@ -39,6 +39,15 @@ check_envelope(const TkPipelineOptions *options, Jsonb *given, const char *what)
 				   "the scalars \"debezium\"");
 }
 
+/* Consumers rely on the pipeline's own headers, such as pg.op and __debezium.newkey. */
+static void
+check_header_name(const char *name, const char *option, const char *what)
+{
+	require_option(name == NULL || (strncmp(name, "pg.", strlen("pg.")) != 0 &&
+									strncmp(name, "__debezium.", strlen("__debezium.")) != 0),
+				   option, what, "a name that begins with neither \"pg.\" nor \"__debezium.\"");
+}
+
 /* Afterwards the format of keys is TK_KEY_LIKE_VALUE exactly if they are written like values. */
 static void
 complete_keys(TkPipelineOptions *options, Jsonb *given, const char *what)
@@ -64,6 +73,8 @@ void
 tk_complete_layout(TkPipelineOptions *options, Jsonb *given, const char *what)
 {
 	check_envelope(options, given, what);
+	check_header_name(options->layout.changed_header, "changed_header", what);
+	check_header_name(options->layout.unchanged_header, "unchanged_header", what);
 	complete_keys(options, given, what);
 
 	/* Debezium leaves the field unset in a change, and it is the converter that writes the default for a null. */

@@ -79,6 +79,8 @@ static const OptionSpec pipeline_specs[] = {
 	{"bare_key", OPTION_BOOL, PIPELINE(layout.bare_key), false},
 	{"conventions", OPTION_WORD, PIPELINE(layout.like_debezium), false, {{"own", false}, {"debezium", true}}},
 	{"context_headers", OPTION_BOOL, PIPELINE(layout.context_headers), false},
+	{"changed_header", OPTION_PREFIX, PIPELINE(layout.changed_header), AT_MOST(TK_HEADER_NAME_MAX)},
+	{"unchanged_header", OPTION_PREFIX, PIPELINE(layout.unchanged_header), AT_MOST(TK_HEADER_NAME_MAX)},
 	{"operations", OPTION_FLAGS, PIPELINE(operations), TK_OP_INSERT | TK_OP_UPDATE | TK_OP_DELETE, OPERATIONS},
 	{"skip_unchanged", OPTION_BOOL, PIPELINE(skip_unchanged), false},
 	{"origin", OPTION_WORD, PIPELINE(any_origin), true, {{"any", true}, {"none", false}}},

@@ -332,7 +332,7 @@ propose_full_identity(const OptionUse *use)
 
 			if (has_column_list(leaf) || !tk_may_get_full_identity(leaf))
 				continue;
-			hint = psprintf("Do this for each table whose updates are to be skipped: "
+			hint = psprintf("Do this for each table whose old and new rows are to be compared: "
 							"ALTER TABLE %s REPLICA IDENTITY FULL;", tk_qualified_name(leaf));
 			return tk_direct_hint_to_source(leaf, hint);
 		}
@@ -395,6 +395,9 @@ propose_sent_operations(const OptionUse *use)
 #define NO_EFFECT(cause) "it has no effect, because " cause
 #define NO_UPDATES NO_EFFECT("no updates are sent"),.needs = sends_updates
 #define NO_OLD_ROWS NO_EFFECT("no updates and deletes are sent"),.needs = sends_old_rows
+#define NO_WHOLE_OLD_ROWS \
+	NO_EFFECT("no table whose updates are sent has REPLICA IDENTITY FULL"),.needs = sends_whole_old_rows, \
+	.propose = propose_full_identity
 #define ONLY_OUTBOXES NO_EFFECT("all tables are outboxes"),.needs = sends_changes
 #define NO_REGISTRY NO_EFFECT("the format json uses no schema registry"),.applies = has_no_registry
 #define NO_CREATION NO_EFFECT("the option create_topics is false"),.applies = creates_no_topics
@@ -410,8 +413,11 @@ static const IdleRule pipeline_rules[] = {
 	{"operations", NO_TRUNCATE},
 	{"operations", NO_EFFECT("each table has operations of its own"),.needs = takes_operations},
 	{"skip_unchanged", NO_UPDATES},
-	{"skip_unchanged", NO_EFFECT("no table whose updates are sent has REPLICA IDENTITY FULL"),
-	.needs = sends_whole_old_rows,.propose = propose_full_identity},
+	{"skip_unchanged", NO_WHOLE_OLD_ROWS},
+	{"changed_header", NO_UPDATES},
+	{"changed_header", NO_WHOLE_OLD_ROWS},
+	{"unchanged_header", NO_UPDATES},
+	{"unchanged_header", NO_WHOLE_OLD_ROWS},
 	{"generated_columns", NO_EFFECT("no table has a stored generated column"),.needs = has_generated_columns},
 	{"toast", NO_UPDATES},
 	{"resend_shared_keys", NO_OLD_ROWS},

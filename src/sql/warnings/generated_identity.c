@@ -74,6 +74,7 @@ tk_propose_for_generated(const TkSentTable *table, const TkMembership *membershi
 {
 	const TkDefinition *d = table->d;
 	Relation	rel = RelationIdGetRelation(leaf);
+	bool		compares_rows = table->options->skip_unchanged || tk_has_change_headers(&table->options->layout);
 	char		generated;
 	bool		key_fits;
 
@@ -87,7 +88,7 @@ tk_propose_for_generated(const TkSentTable *table, const TkMembership *membershi
 	RelationClose(rel);
 	if (generated == '\0')
 		return NULL;
-	if (key_fits && (generated != ATTRIBUTE_GENERATED_STORED || !table->options->skip_unchanged))
+	if (key_fits && (generated != ATTRIBUTE_GENERATED_STORED || !compares_rows))
 		return psprintf("Use ALTER TABLE %s REPLICA IDENTITY DEFAULT. Old rows then have only the primary key.",
 						tk_qualified_name(leaf));
 	if (generated != ATTRIBUTE_GENERATED_STORED)

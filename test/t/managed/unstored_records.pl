@@ -84,6 +84,7 @@ my %filters = $relay->pg_version < 15 ? () :
   (typed => { where => 'k <> 2', columns => { except => ['pin'] } }, tree => { where => 'v <> 1' });
 my %cases = (
 	metadata => { metadata_headers => \1, transaction_metadata => \1, snapshot_metadata => \1, source_name => 'shard',
+		changed_header => 'changed', unchanged_header => 'unchanged',
 		operations => [qw(insert update delete truncate)], continue_source => \1 },
 	debezium => { conventions => 'debezium', scalars => 'debezium', schemas => \1, context_headers => \1,
 		column_defaults => 'replace_null', decimals => 'string', times => 'connect', binaries => 'hex',

@@ -49,6 +49,7 @@ my @cases = (
 	[ 'skip_unchanged', 'REPLICA IDENTITY FULL', '{plain}', '"skip_unchanged": true', '{plain, whole}' ],
 	[ 'skip_unchanged', 'no updates', '{whole}', qq("skip_unchanged": true, $inserts), undef,
 		'"skip_unchanged": true' ],
+	[ 'changed_header', 'REPLICA IDENTITY FULL', '{plain}', '"changed_header": "changed"', '{plain, whole}' ],
 	[ 'toast', 'no updates', '{plain}', qq("toast": "fetch", $inserts), undef, '"toast": "fetch"' ],
 	[ 'generated_columns', 'no table has', '{plain}', '"generated_columns": true', '{whole}' ],
 	[ 'partitions', 'no table is', '{plain}', '"partitions": "leaf"', '{part}' ],
