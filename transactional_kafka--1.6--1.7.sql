@@ -66,10 +66,10 @@ FROM kafka.relay l
 WHERE pg_catalog.pg_has_role('pg_monitor', 'USAGE');
 
 -- The image asks this before it creates a relay, because an adoption brings the lost pipeline's names in Kafka.
-CREATE FUNCTION kafka.relay_finds_lost(relay name, source text) RETURNS boolean
+CREATE FUNCTION kafka.relay_finds_lost(relay name, source text, login text DEFAULT 'password') RETURNS boolean
 AS 'MODULE_PATHNAME', 'tk_relay_finds_lost' LANGUAGE C STRICT SET search_path = pg_catalog, pg_temp;
-COMMENT ON FUNCTION kafka.relay_finds_lost(name, text) IS 'internal: whether a source has a relay to adopt';
-REVOKE ALL ON FUNCTION kafka.relay_finds_lost(name, text) FROM PUBLIC;
+COMMENT ON FUNCTION kafka.relay_finds_lost(name, text, text) IS 'internal: whether a source has a relay to adopt';
+REVOKE ALL ON FUNCTION kafka.relay_finds_lost(name, text, text) FROM PUBLIC;
 
 -- Begin of the part that "make schema" generates from src/relay/receiver
 
@@ -1270,6 +1270,8 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 		intervals, json, key, key_format, key_schemas, metadata_headers, operations, outbox, partition_by, rename,
 		route, scalars, schema_names, schemas, snapshot_metadata, source_name, subject_strategy, times, toast,
 		tombstones, topic_prefix, transaction_metadata, unknown_types}'::text[]), 1
+	UNION ALL
+	SELECT unnest('{changed_header, unchanged_header}'::text[]), 2
 	UNION ALL
 	SELECT unnest(
 		'{children, partitions, skip_unchanged, table_rules, topic_delimiter, topic_rules,

@@ -304,7 +304,7 @@ inherit_release(const TkRelay *relay, const char *notes)
 void
 tk_adopt_relay(const TkRelay *relay)
 {
-	TkSource   *source = tk_connect_source(relay->conninfo, false, NULL);
+	TkSource   *source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
 	TkSource   *creator = tk_connect_catalog_reader(relay);
 	TkTextRows	system = tk_source_query(creator, "IDENTIFY_SYSTEM", TK_NO_ARGS);
 	Timelines	timelines = {creator, tk_text_at(system, 0, 1), NULL};
@@ -347,7 +347,7 @@ tk_adopt_relay(const TkRelay *relay)
 void
 tk_prepare_stream(const TkRelay *relay)
 {
-	TkSource   *source = tk_connect_source(relay->conninfo, false, NULL);
+	TkSource   *source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
 	TkSource   *creator = tk_connect_catalog_reader(relay);
 	XLogRecPtr	start;
 

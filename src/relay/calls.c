@@ -246,6 +246,24 @@ take_handover(TkRelay *relay, const char *given)
 	return tk_text_at(parts, 0, 0);
 }
 
+/* Returns the other options.  The source doesn't know this one, so a change of it needs no administrator. */
+static const char *
+take_login(TkRelay *relay, const char *given)
+{
+	TkTextRows	parts = tk_relay_query("SELECT o - 'login', o ? 'login', o ->> 'login' = 'aws', "
+									   "o ->> 'login' NOT IN ('password', 'aws') FROM CAST($1 AS jsonb) o",
+									   TK_ARGS(given));
+
+	if (tk_bool_at(parts, 0, 3))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid value for option \"%s\" of a relay", "login"),
+				 errhint("Write \"login\": \"aws\" or \"password\".")));
+	if (tk_bool_at(parts, 0, 1))
+		relay->login = tk_bool_at(parts, 0, 2) ? TK_LOGIN_AWS : TK_LOGIN_PASSWORD;
+	return tk_text_at(parts, 0, 0);
+}
+
 /* A null gives an option its default. */
 static void
 change_options(TkRelay *relay, FunctionCallInfo fcinfo, int argument)
@@ -254,15 +272,15 @@ change_options(TkRelay *relay, FunctionCallInfo fcinfo, int argument)
 	DatumGetCString(DirectFunctionCall1(jsonb_out, PG_GETARG_DATUM(argument)));
 
 	if (given[0] == '{')
-		given = take_handover(relay, take_store(relay, given));
+		given = take_login(relay, take_handover(relay, take_store(relay, given)));
 	if (given[0] != '{' || tk_relay_query("SELECT FROM jsonb_each($1::jsonb) WHERE NOT $2::jsonb ? key "
 										  "OR jsonb_typeof(value) NOT IN ('boolean', 'null')",
 										  TK_ARGS(given, TK_RELAY_DEFAULT_OPTIONS)).nrows > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("invalid options of a relay: %s", given),
-				 errhint("Besides \"store\", \"confirm\" and \"adopt\" there are these options, each true or false, "
-						 "with their defaults: %s", TK_RELAY_DEFAULT_OPTIONS)));
+				 errhint("Besides \"store\", \"confirm\", \"adopt\" and \"login\" there are these options, "
+						 "each true or false, with their defaults: %s", TK_RELAY_DEFAULT_OPTIONS)));
 	relay->options = tk_text_at(tk_relay_query("SELECT $1::jsonb || jsonb_strip_nulls($2::jsonb || $3::jsonb)",
 											   TK_ARGS(TK_RELAY_DEFAULT_OPTIONS, relay->options, given)), 0, 0);
 }
@@ -270,6 +288,9 @@ change_options(TkRelay *relay, FunctionCallInfo fcinfo, int argument)
 static void
 store_options(const TkRelay *relay)
 {
+	const TkRelay *stored = tk_require_relay(relay->name);
+	bool		has_new_options = strcmp(relay->options, stored->options) != 0;
+
 	if (relay->store != NULL)
 		(void) tk_relay_query("SELECT kafka.relay_set_store($1::jsonb)", TK_ARGS(relay->store));
 	if (relay->confirms_kafka != tk_confirms_kafka())
@@ -277,10 +298,10 @@ store_options(const TkRelay *relay)
 		(void) tk_relay_query("UPDATE kafka.relay SET confirm = $1", TK_ARGS(relay->confirms_kafka ? "kafka" : "disk"));
 		tk_all_definitions_change();
 	}
-	if (strcmp(relay->options, tk_require_relay(relay->name)->options) == 0)
-		return;
-	(void) tk_relay_query("UPDATE kafka.relay SET options = $1::jsonb", TK_ARGS(relay->options));
-	if (!tk_uses_event_triggers(relay))
+	if (has_new_options || relay->login != stored->login)
+		(void) tk_relay_query("UPDATE kafka.relay SET options = $1::jsonb || $2::jsonb",
+							  TK_ARGS(relay->options, relay->login == TK_LOGIN_AWS ? "{\"login\": \"aws\"}" : "{}"));
+	if (has_new_options && !tk_uses_event_triggers(relay))
 		ereport(WARNING,
 				(errmsg("relay \"%s\" has no event triggers, and finds some migrations only after seconds",
 						relay->name),
@@ -360,6 +381,7 @@ is_repeated_call(const TkRelay *relay)
 
 	return existing != NULL && existing->created && existing->conninfo != NULL && relay->conninfo != NULL &&
 		strcmp(existing->conninfo, relay->conninfo) == 0 && strcmp(existing->options, relay->options) == 0 &&
+		existing->login == relay->login &&
 		tk_relay_query("SELECT FROM kafka.relay r WHERE to_jsonb(r) -> 'unfinished' = 'true' "
 					   "AND (name, include, exclude) IS NOT DISTINCT FROM ($1, $2, $3) "
 					   "AND coalesce(to_jsonb(r) -> 'store', 'true') = coalesce($4::jsonb, 'true')",
@@ -502,7 +524,9 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 				 errmsg("argument \"source\" is needed, because the relay's subscription was dropped")));
-	source = tk_connect_source(conninfo != NULL ? conninfo : relay->conninfo, false, NULL);
+	if (PG_NARGS() == NARGS_WITH_OPTIONS)
+		change_options(relay, fcinfo, 1);
+	source = tk_connect_source(conninfo != NULL ? conninfo : relay->conninfo, relay->login, false, NULL);
 
 	/* The doubt is committed first, because nothing shows its cause once the publications are mended. */
 	if (!tk_bool_at(tk_ask_source(source, relay, "SELECT " TK_HAS_PUBLICATIONS, TK_NO_ARGS), 0, 0))
@@ -513,8 +537,6 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 	}
 	if (conninfo != NULL && (relay->conninfo == NULL || strcmp(conninfo, relay->conninfo) != 0))
 		tk_store_conninfo(relay, conninfo);
-	if (PG_NARGS() == NARGS_WITH_OPTIONS)
-		change_options(relay, fcinfo, 1);
 	change_patterns(relay, get_text(fcinfo, PG_NARGS() - 2), get_text(fcinfo, PG_NARGS() - 1));
 	tk_review_relay_patterns(source, relay, !PG_ARGISNULL(PG_NARGS() - 2), !PG_ARGISNULL(PG_NARGS() - 1));
 	store_options(relay);

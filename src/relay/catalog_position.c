@@ -99,7 +99,7 @@ TkSource *
 tk_connect_catalog_reader(const TkRelay *relay)
 {
 	wait.control = NULL;
-	return tk_connect_source(relay->conninfo, true, watch_slot_creation);
+	return tk_connect_source(relay->conninfo, relay->login, true, watch_slot_creation);
 }
 
 XLogRecPtr

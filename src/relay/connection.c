@@ -19,8 +19,8 @@
 #include "utils/pg_lsn.h"
 #include "utils/wait_event.h"
 
+#include "relay/aws_login.h"
 #include "relay/connection.h"
-#include "relay/conninfo.h"
 #include "relay/settings.h"
 #include "server/pg_compat.h"
 #include "server/runtime/clock.h"
@@ -42,7 +42,8 @@
 struct TkSource
 {
 	PGconn	   *conn;			/* NULL: it is closed */
-	const char *conninfo;
+	const char *conninfo;		/* without a token */
+	TkLogin		login;
 	TkTick		tick;
 	char		process[PROCESS_NAME_LEN];	/* empty: silence is not inquired into, but ends the connection */
 	int64		silent_us;		/* when the connection counts as silent */
@@ -60,7 +61,7 @@ struct TkSource
 static char abandoned[4][PROCESS_NAME_LEN];
 static unsigned nabandoned = 0;
 
-static TkSource *try_connection(const char *conninfo, bool replication, TkTick tick);
+static TkSource *try_connection(const char *conninfo, TkLogin login, bool replication, TkTick tick);
 
 static void
 keep_result(TkSource *source, PGresult *result)
@@ -150,7 +151,7 @@ await_socket(const TkSource *source, int event)
 static bool
 is_process_working(const TkSource *source)
 {
-	TkSource   *inquiry = try_connection(source->conninfo, false, source->tick);
+	TkSource   *inquiry = try_connection(source->conninfo, source->login, false, source->tick);
 	bool		works = !tk_is_source_open(inquiry) ? inquiry->is_refused :
 	tk_source_query(inquiry, FIND_WORKING_PROCESS, TK_ARGS(source->process)).nrows > 0;
 
@@ -209,17 +210,18 @@ ignore_notice(void *arg, const char *message)
 
 /* The connection string comes after the defaults, which it may replace, and before what it may not. */
 static TkSource *
-try_connection(const char *conninfo, bool replication, TkTick tick)
+try_connection(const char *conninfo, TkLogin login, bool replication, TkTick tick)
 {
 	const char *const keys[] = {"keepalives_idle", "keepalives_interval", "tcp_user_timeout", "dbname",
 	"application_name", "client_encoding", "replication", NULL};
-	const char *const values[] = {"10", "5", "30000", conninfo,
+	const char *const values[] = {"10", "5", "30000", login == TK_LOGIN_AWS ? tk_sign_conninfo(conninfo) : conninfo,
 	"transactional_kafka relay", GetDatabaseEncodingName(), replication ? "database" : "false", NULL};
 	TkSource   *source = palloc0(sizeof(TkSource));
 	PostgresPollingStatusType status = PGRES_POLLING_WRITING;
 	int64		deadline = tk_deadline_in(TK_CONNECT_MS);
 
 	source->conninfo = pstrdup(conninfo);
+	source->login = login;
 	source->tick = tick;
 	source->cleanup.func = close_with_context;
 	source->cleanup.arg = source;
@@ -255,17 +257,17 @@ end_abandoned_processes(TkSource *source)
 }
 
 TkSource *
-tk_connect_source(const char *conninfo, bool replication, TkTick tick)
+tk_connect_source(const char *conninfo, TkLogin login, bool replication, TkTick tick)
 {
 	TkSource   *source;
 
 	tk_check_conninfo(conninfo);
-	source = try_connection(conninfo, replication, tick);
-	while (!tk_is_source_open(source) && PQstatus(source->conn) != CONNECTION_BAD &&
+	source = try_connection(conninfo, login, replication, tick);
+	while (!tk_is_source_open(source) && (PQstatus(source->conn) != CONNECTION_BAD || login == TK_LOGIN_AWS) &&
 		   (conninfo = tk_skip_first_host(conninfo)) != NULL)
 	{
 		tk_close_source(source);
-		source = try_connection(conninfo, replication, tick);
+		source = try_connection(conninfo, login, replication, tick);
 	}
 	if (!tk_is_source_open(source))
 		ereport(ERROR,
@@ -277,7 +279,10 @@ tk_connect_source(const char *conninfo, bool replication, TkTick tick)
 						 "and give that file the mode 0600.") :
 				 strstr(PQerrorMessage(source->conn), "CONNECT privilege") != NULL ?
 				 errhint("At the source, run GRANT CONNECT ON DATABASE %s TO %s.", quote_identifier(PQdb(source->conn)),
-						 quote_identifier(PQuser(source->conn))) : 0));
+						 quote_identifier(PQuser(source->conn))) :
+				 login == TK_LOGIN_AWS && source->is_refused ?
+				 errhint("Check that role %s has rds_iam, that the AWS role may use rds-db:connect for it, and that "
+						 "the relay's clock is right.", quote_identifier(PQuser(source->conn))) : 0));
 	strlcpy(source->process, tk_text_at(tk_source_query(source, NAME_OWN_PROCESS, TK_NO_ARGS), 0, 0), PROCESS_NAME_LEN);
 	if (!replication)
 		end_abandoned_processes(source);

@@ -11,6 +11,7 @@
 
 #include "access/xlogdefs.h"
 
+#include "relay/conninfo.h"
 #include "relay/rows.h"
 
 typedef struct TkSource TkSource;
@@ -24,7 +25,7 @@ typedef void (*TkTick) (void);
 #define TK_FAILOVER_SLOT_VERSION 170000
 
 /* The connection is closed with the current memory context at the latest.  tick may be NULL. */
-extern TkSource *tk_connect_source(const char *conninfo, bool replication, TkTick tick);
+extern TkSource *tk_connect_source(const char *conninfo, TkLogin login, bool replication, TkTick tick);
 extern void tk_close_source(TkSource *source);
 extern bool tk_is_source_open(const TkSource *source);
 extern int	tk_source_version(const TkSource *source);

@@ -49,6 +49,23 @@ append_option(StringInfo conninfo, const char *keyword, const char *value)
 	appendStringInfoChar(conninfo, '\'');
 }
 
+/* Returns where the value for the first host ends, or NULL unless the option has values for several hosts. */
+static const char *
+find_comma(const PQconninfoOption *option)
+{
+	bool		is_list = strncmp(option->keyword, "host", 4) == 0 || strcmp(option->keyword, "port") == 0;
+
+	return is_list && option->val != NULL ? strchr(option->val, ',') : NULL;
+}
+
+static char *
+copy_first_value(const PQconninfoOption *option)
+{
+	const char *comma = find_comma(option);
+
+	return comma != NULL ? pnstrdup(option->val, comma - option->val) : pstrdup(option->val);
+}
+
 char *
 tk_skip_first_host(const char *conninfo)
 {
@@ -58,8 +75,7 @@ tk_skip_first_host(const char *conninfo)
 
 	for (const PQconninfoOption *option = options; option != NULL && option->keyword != NULL; option++)
 	{
-		bool		is_list = strncmp(option->keyword, "host", 4) == 0 || strcmp(option->keyword, "port") == 0;
-		const char *comma = is_list && option->val != NULL ? strchr(option->val, ',') : NULL;
+		const char *comma = find_comma(option);
 
 		has_more |= comma != NULL;
 		if (option->val != NULL)
@@ -67,4 +83,38 @@ tk_skip_first_host(const char *conninfo)
 	}
 	PQconninfoFree(options);
 	return has_more ? rest->data : NULL;
+}
+
+/* Of two values for a keyword, libpq takes the later one.  By default it would prefer GSSAPI to TLS. */
+char *
+tk_keep_first_host(const char *conninfo, const char *port, const char *password)
+{
+	PQconninfoOption *options = PQconninfoParse(conninfo, NULL);
+	StringInfo	first = makeStringInfo();
+
+	for (const PQconninfoOption *option = options; option != NULL && option->keyword != NULL; option++)
+	{
+		if (option->val != NULL)
+			append_option(first, option->keyword, copy_first_value(option));
+	}
+	PQconninfoFree(options);
+	append_option(first, "port", port);
+	append_option(first, "password", password);
+	append_option(first, "gssencmode", "disable");
+	return first->data;
+}
+
+const char *
+tk_get_conninfo_value(const char *conninfo, const char *keyword, const char *otherwise)
+{
+	PQconninfoOption *options = PQconninfoParse(conninfo, NULL);
+	const char *value = "";
+
+	for (const PQconninfoOption *option = options; option != NULL && option->keyword != NULL; option++)
+	{
+		if (option->val != NULL && strcmp(option->keyword, keyword) == 0)
+			value = copy_first_value(option);
+	}
+	PQconninfoFree(options);
+	return value[0] != '\0' ? value : otherwise;
 }

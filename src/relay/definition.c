@@ -45,9 +45,10 @@ tk_load_relay(void)
 	rows = tk_relay_query("SELECT r.name, r.id, r.include, r.exclude, r.created, s.oid, s.subconninfo, s.subenabled, "
 						  "EXISTS (SELECT FROM pg_subscription_rel "
 						  "WHERE srsubid = s.oid AND srrelid = to_regclass($1 || r.name || '.message')), "
-						  "$2::jsonb || coalesce(to_jsonb(r) -> 'options', '{}'), to_jsonb(r) ->> 'role', "
+						  "$2::jsonb || coalesce(to_jsonb(r) -> 'options', '{}') - 'login', to_jsonb(r) ->> 'role', "
 						  "to_jsonb(r) ->> 'confirm' = 'kafka', nullif(to_jsonb(r) -> 'adoption', 'null') ? 'streams', "
-						  "to_jsonb(r) #>> '{adoption, described}', to_jsonb(r) -> 'released' <> 'null' "
+						  "to_jsonb(r) #>> '{adoption, described}', to_jsonb(r) -> 'released' <> 'null', "
+						  "to_jsonb(r) #>> '{options, login}' = 'aws' "
 						  "FROM kafka.relay r LEFT JOIN pg_subscription s ON s.subname = $1 || r.name "
 						  "AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())",
 						  TK_ARGS(TK_RELAY_PREFIX, TK_RELAY_DEFAULT_OPTIONS));
@@ -69,6 +70,7 @@ tk_load_relay(void)
 	relay->awaits_heirs = relay->adopts && !tk_bool_at(rows, 0, 12);
 	relay->backlog_end = tk_parse_lsn(tk_text_at(rows, 0, 13));
 	relay->is_released = tk_bool_at(rows, 0, 14);
+	relay->login = tk_bool_at(rows, 0, 15) ? TK_LOGIN_AWS : TK_LOGIN_PASSWORD;
 	return relay;
 }
 

@@ -9,6 +9,8 @@
 
 #include "access/xlogdefs.h"
 
+#include "relay/conninfo.h"
+
 #define TK_RELAY_DEFAULT_OPTIONS "{\"event_triggers\": true, \"set_replica_identity\": false}"
 
 /* The options are always in the form in which jsonb prints them. */
@@ -21,7 +23,7 @@ typedef struct TkRelay
 	const char *id;
 	const char *include;
 	const char *exclude;		/* or NULL */
-	const char *options;		/* JSON, with the defaults */
+	const char *options;		/* those that the source knows too, as JSON with the defaults */
 	const char *store;			/* that option as JSON, if a call has given it */
 	const char *role;			/* with which it logs in at the source; NULL: that is the administrator */
 	const char *version;		/* for its objects at the source: the catalog's, unless the library is older */
@@ -34,6 +36,7 @@ typedef struct TkRelay
 	bool		is_released;	/* it has no stream while its source is upgraded */
 	Oid			subscription;	/* Invalid: somebody has dropped it */
 	const char *conninfo;
+	TkLogin		login;
 	bool		enabled;
 	bool		attached;		/* the subscription applies the source's messages */
 } TkRelay;

@@ -39,7 +39,7 @@ tk_relay_inspect_source(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this database has no relay with a subscription")));
-	source = tk_connect_source(relay->conninfo, false, NULL);
+	source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
 	found = tk_source_query(source, INSPECT, TK_ARGS(text_to_cstring(PG_GETARG_TEXT_PP(0)),
 													 text_to_cstring(PG_GETARG_TEXT_PP(1))));
 	tk_close_source(source);

@@ -121,7 +121,7 @@ tk_meet_source(const TkRelay *relay)
 
 	reader = NULL;
 	creates_slot = false;
-	reader = tk_connect_source(relay->conninfo, true, tk_watch_meeting);
+	reader = tk_connect_source(relay->conninfo, relay->login, true, tk_watch_meeting);
 	(void) tk_ask_source(reader, relay, "SET application_name = " READER_NAME, TK_NO_ARGS);
 	tk_prove_server(reader, relay);
 	look_due_us = tk_deadline_in(TK_TICK_MS / 5);

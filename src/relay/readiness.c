@@ -94,7 +94,9 @@ typedef struct Trial
 static bool
 try_replication(void *arg)
 {
-	tk_close_source(tk_connect_source(((Trial *) arg)->relay->conninfo, true, NULL));
+	const TkRelay *relay = ((Trial *) arg)->relay;
+
+	tk_close_source(tk_connect_source(relay->conninfo, relay->login, true, NULL));
 	return true;
 }
 
@@ -121,15 +123,16 @@ has_claimed_objects(TkSource *source, const TkRelay *relay)
 					  "AND database <> current_database())", TK_NO_ARGS).nrows > 0;
 }
 
-/* SQL: kafka.relay_finds_lost(relay name, source text) returns boolean */
+/* SQL: kafka.relay_finds_lost(relay name, source text, login text) returns boolean */
 Datum
 tk_relay_finds_lost(PG_FUNCTION_ARGS)
 {
+	TkLogin		login = strcmp(text_to_cstring(PG_GETARG_TEXT_PP(2)), "aws") == 0 ? TK_LOGIN_AWS : TK_LOGIN_PASSWORD;
 	TkSource   *source;
 	bool		is_claimed;
 
 	SPI_connect();
-	source = tk_connect_source(text_to_cstring(PG_GETARG_TEXT_PP(1)), false, NULL);
+	source = tk_connect_source(text_to_cstring(PG_GETARG_TEXT_PP(1)), login, false, NULL);
 	is_claimed = has_claimed_objects(source, tk_make_relay(NameStr(*PG_GETARG_NAME(0))));
 	tk_close_source(source);
 	SPI_finish();
@@ -262,7 +265,7 @@ tk_review_relay_patterns(TkSource *source, const TkRelay *relay, bool has_includ
 void
 tk_check_source(TkRelay *relay)
 {
-	Trial		trial = {relay, tk_connect_source(relay->conninfo, false, NULL), NIL};
+	Trial		trial = {relay, tk_connect_source(relay->conninfo, relay->login, false, NULL), NIL};
 	TkTextRows	lacks = tk_ask_source(trial.source, relay, FIND_LACKS, TK_NO_ARGS);
 	const char *user = tk_text_at(tk_source_query(trial.source, "SELECT current_user", TK_NO_ARGS), 0, 0);
 	const char *role = quote_identifier(user);
@@ -289,6 +292,8 @@ tk_check_source(TkRelay *relay)
 		appendStringInfo(reasons, "\nRole %s can't replicate: %s.", role, error->message);
 		appendStringInfo(hints, "\nRun ALTER ROLE %s REPLICATION, or at Amazon GRANT rds_replication TO %s.", role,
 						 role);
+		if (relay->login == TK_LOGIN_AWS)
+			appendStringInfoString(hints, " Set rds.iam_auth_for_replication to 1 in the parameter group.");
 	}
 	error = is_prepared || !tk_uses_event_triggers(relay) ? NULL : tk_try_subtransaction(try_event_trigger, &trial);
 	if (error != NULL)

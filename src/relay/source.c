@@ -367,7 +367,7 @@ release_objects(TkSource *source, const TkRelay *relay)
 void
 tk_remove_from_source(const TkRelay *relay)
 {
-	TkSource   *source = tk_connect_source(relay->conninfo, false, NULL);
+	TkSource   *source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
 
 	if (!tk_belongs_to_other(source, relay))
 	{

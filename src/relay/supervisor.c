@@ -133,7 +133,8 @@ has_same_subscription(void)
 
 	return present != NULL && present->subscription == relay->subscription && present->enabled == relay->enabled &&
 		present->attached == relay->attached && strcmp(present->conninfo, relay->conninfo) == 0 &&
-		strcmp(present->version, relay->version) == 0 && present->adopts == relay->adopts;
+		strcmp(present->version, relay->version) == 0 && present->adopts == relay->adopts &&
+		present->login == relay->login;
 }
 
 static bool

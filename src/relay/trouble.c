@@ -102,10 +102,11 @@ tk_show_supervisor_error(const TkRelay *relay, const ErrorData *error)
 		tk_show_relay_state(relay, "failed", error->message, hint);
 	else if (code == ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION || code == ERRCODE_READ_ONLY_SQL_TRANSACTION)
 		tk_show_relay_state(relay, "retrying", error->message,
-							psprintf("%s If the password has changed and is in a file, edit that file. "
-									 "For another address or password in the connection string, "
-									 "CALL kafka.alter_relay(%s, source => '<connection string>').",
-									 hint, quote_literal_cstr(relay->name)));
+							psprintf("%s %s, CALL kafka.alter_relay(%s, source => '<connection string>').", hint,
+									 relay->login == TK_LOGIN_AWS ? "For another address" :
+									 "If the password has changed and is in a file, edit that file. "
+									 "For another address or password in the connection string",
+									 quote_literal_cstr(relay->name)));
 	else
 		tk_show_relay_state(relay, "retrying", error->message, hint);
 }

@@ -99,7 +99,7 @@ refuse_changes(const TkRelay *relay, int64 since_us)
 static void
 refuse_open_writers(const TkRelay *relay)
 {
-	TkSource   *source = tk_connect_source(relay->conninfo, false, NULL);
+	TkSource   *source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
 	TkTextRows	writer = tk_ask_source(source, relay, FIND_WRITER, TK_NO_ARGS);
 
 	tk_close_source(source);
@@ -226,7 +226,7 @@ void
 tk_release_relay(const TkRelay *relay, int64 quiet_since_us)
 {
 	ErrorContextCallback context = {NULL, tell_that_slot_may_stay, (void *) relay->name};
-	TkSource   *source = tk_connect_source(relay->conninfo, false, NULL);
+	TkSource   *source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
 	TkTextRows	notes;
 
 	if (tk_belongs_to_other(source, relay))
@@ -252,7 +252,7 @@ tk_end_release(const TkRelay *relay, bool is_unchanged)
 	TkSource   *source;
 
 	tk_prepare_stream(relay);
-	source = tk_connect_source(relay->conninfo, false, NULL);
+	source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
 	keep_notes(source, relay, NULL, NULL);
 	tk_close_source(source);
 	(void) tk_relay_query("SELECT kafka.relay_end_release($1::boolean)", TK_ARGS(is_unchanged ? "true" : "false"));

@@ -99,7 +99,7 @@ tk_begin_watch(const TkRelay *relay)
 	awaited[0] = failed_update[0] = lost_right.reason[0] = held_slot.reason[0] = '\0';
 	lacks_replication = false;
 	earlier_positions[0] = earlier_positions[1] = InvalidXLogRecPtr;
-	tk_control = tk_connect_source(relay->conninfo, false, tk_serve_others);
+	tk_control = tk_connect_source(relay->conninfo, relay->login, false, tk_serve_others);
 }
 
 void

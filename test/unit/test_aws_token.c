@@ -1,6 +1,6 @@
 /*
  * test_aws_token.c
- *	  Tests tokens for Amazon MSK against those of AWS's own program.
+ *	  Tests tokens for Amazon MSK and RDS against those of AWS's own programs.
  *
  * The expected tokens are from aws-msk-iam-sasl-signer-python 1.0.2 with botocore 1.45.5.
  * Its function __construct_auth_token() got the keys below.  botocore.auth's
@@ -57,6 +57,49 @@ tokens_are_those_of_the_published_signer(void)
 	}
 }
 
+/* The expected tokens are from generate_db_auth_token() of botocore 1.43.11, with the keys and times above. */
+static void
+tokens_for_rds_are_those_of_botocore(void)
+{
+	TkBuffer	token = {0};
+
+	CHECK(tk_rds_token(&tokens[0].key, tokens[0].region, "shop.a1b2c3.us-east-1.rds.amazonaws.com:5432", "relay",
+					   tokens[0].now, &token));
+	CHECK_STR(token.data,
+			  "shop.a1b2c3.us-east-1.rds.amazonaws.com:5432/?Action=connect&DBUser=relay&X-Amz-Algorithm=AWS4-HMAC-"
+			  "SHA256&X-Amz-Credential=AKIDEXAMPLE%2F20150830%2Fus-east-1%2Frds-db%2Faws4_request&X-Amz-Date=201508"
+			  "30T123600Z&X-Amz-Expires=900&X-Amz-SignedHeaders=host&X-Amz-Signature=ba403cd8228d8f7016a4fb3fc74612"
+			  "890492db45e3d35eb0fd51ad125fd13c39");
+	token.len = 0;
+	CHECK(tk_rds_token(&tokens[1].key, tokens[1].region, "db.example:6432", "Zo\303\253's relay+1@shop", tokens[1].now,
+					   &token));
+	CHECK_STR(token.data,
+			  "db.example:6432/?Action=connect&DBUser=Zo%C3%AB%27s%20relay%2B1%40shop&X-Amz-Algorithm=AWS4-HMAC-SHA"
+			  "256&X-Amz-Credential=ASIAEXAMPLE%2F20261224%2Feu-central-1%2Frds-db%2Faws4_request&X-Amz-Date=202612"
+			  "24T020909Z&X-Amz-Expires=900&X-Amz-SignedHeaders=host&X-Amz-Security-Token=IQoJb3JpZ2luX2VjEXAMPLE%2"
+			  "F%2F%2B%2F%3D~%20_-.token%3D%3D&X-Amz-Signature=887510a45b86b48543f92f6680ea70ac72a65ffa8a2f4b8ee552"
+			  "bd67ad2fd193");
+	tk_buffer_free(&token);
+}
+
+static void
+the_name_of_a_database_tells_its_region(void)
+{
+	static const char *const hosts[][2] = {
+		{"shop.a1b2c3.eu-central-1.rds.amazonaws.com", "eu-central-1"},
+		{"shop.cluster-a1b2c3.us-gov-west-1.rds.amazonaws.com", "us-gov-west-1"},
+		{"shop.a1b2c3.rds.cn-north-1.amazonaws.com.cn", "cn-north-1"},
+		{"shop.a1b2c3.cn-northwest-1.rds.amazonaws.com.cn", "cn-northwest-1"},
+		{"shop.global-a1b2c3.global.rds.amazonaws.com", "none"},
+		{".rds.amazonaws.com", "none"},
+		{"db.example", "none"}
+	};
+	char		region[TK_AWS_REGION_MAX + 1];
+
+	for (size_t i = 0; i < sizeof(hosts) / sizeof(hosts[0]); i++)
+		CHECK_STR(tk_rds_region(hosts[i][0], region) ? region : "none", hosts[i][1]);
+}
+
 /* The case "get-vanilla" of AWS's test suite for Signature Version 4 */
 static void
 a_signature_is_that_of_the_test_suite(void)
@@ -77,5 +120,7 @@ main(void)
 {
 	a_signature_is_that_of_the_test_suite();
 	tokens_are_those_of_the_published_signer();
+	tokens_for_rds_are_those_of_botocore();
+	the_name_of_a_database_tells_its_region();
 	return unit_done();
 }

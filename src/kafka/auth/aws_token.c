@@ -1,11 +1,13 @@
 /*
  * aws_token.c
- *	  Tokens by which Amazon MSK knows an IAM user or role.
+ *	  Tokens by which Amazon MSK and RDS know an IAM user or role.
  *
  * A token is the URL of a request "kafka-cluster:Connect", signed with an access key,
  * and written in base64url without padding.  Nobody sends this request.  MSK checks the
  * signature, and so it knows who has made the token.  AWS publishes programs that make
  * the same tokens: aws-msk-iam-sasl-signer and aws-msk-iam-auth.
+ *
+ * A token for RDS is the URL of a request "connect" to the database, without "https://".
  */
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
@@ -18,7 +20,6 @@
 #include "kafka/http.h"
 
 #define ALGORITHM	"AWS4-HMAC-SHA256"
-#define SERVICE		"kafka-cluster"
 #define REQUEST		"aws4_request"
 #define EMPTY_HASH	"e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"	/* SHA-256 of no bytes */
 
@@ -31,6 +32,10 @@
 typedef struct Scope
 {
 	const char *region;
+	const char *service;
+	const char *host;
+	const char *action;			/* as a URL has it */
+	const char *user;			/* of a database, or NULL */
 	char		date[9];		/* 20261220 */
 	char		time[17];		/* 20261220T013909Z */
 } Scope;
@@ -127,10 +132,16 @@ append_parameters(TkBuffer *b, const TkAwsKey *key, const Scope *scope, bool sor
 {
 	static const char headers[] = "&X-Amz-SignedHeaders=host";
 
-	append(b, "Action=" SERVICE "%3AConnect&X-Amz-Algorithm=" ALGORITHM "&X-Amz-Credential=", NULL);
+	append(b, "Action=", scope->action, NULL);
+	if (scope->user)
+	{
+		append(b, "&DBUser=", NULL);
+		tk_url_append(b, scope->user);
+	}
+	append(b, "&X-Amz-Algorithm=" ALGORITHM "&X-Amz-Credential=", NULL);
 	tk_url_append(b, key->id);
-	append(b, "%2F", scope->date, "%2F", scope->region, "%2F" SERVICE "%2F" REQUEST "&X-Amz-Date=", scope->time,
-		   "&X-Amz-Expires=" IN_TEXT(TK_AWS_TOKEN_S), sorted ? "" : headers, NULL);
+	append(b, "%2F", scope->date, "%2F", scope->region, "%2F", scope->service, "%2F" REQUEST "&X-Amz-Date=",
+		   scope->time, "&X-Amz-Expires=" IN_TEXT(TK_AWS_TOKEN_S), sorted ? "" : headers, NULL);
 	if (key->session_token)
 	{
 		append(b, "&X-Amz-Security-Token=", NULL);
@@ -150,30 +161,36 @@ append_text(TkBuffer *b, const TkAwsKey *key, const Scope *scope)
 	memset(&request, 0, sizeof(request));
 	append(&request, "GET\n/\n", NULL);
 	append_parameters(&request, key, scope, true);
-	append(&request, "\nhost:kafka.", scope->region, ".amazonaws.com\n\nhost\n" EMPTY_HASH, NULL);
+	append(&request, "\nhost:", scope->host, "\n\nhost\n" EMPTY_HASH, NULL);
 	ok = !request.failed && EVP_Digest(request.data, request.len, hash, NULL, EVP_sha256(), NULL) == 1;
 	tk_buffer_free(&request);
 
-	append(b, ALGORITHM "\n", scope->time, "\n", scope->date, "/", scope->region, "/" SERVICE "/" REQUEST "\n", NULL);
+	append(b, ALGORITHM "\n", scope->time, "\n", scope->date, "/", scope->region, "/", scope->service,
+		   "/" REQUEST "\n", NULL);
 	if (ok)
 		append_hex(b, hash);
 	return ok;
 }
 
+/* Appends the signed URL from its host on. */
 static bool
-append_url(TkBuffer *url, const TkAwsKey *key, const Scope *scope)
+append_url(TkBuffer *url, const TkAwsKey *key, Scope *scope, time_t now)
 {
+	struct tm	utc;
 	TkBuffer	text;
 	bool		ok;
 
-	append(url, "https://kafka.", scope->region, ".amazonaws.com/?", NULL);
+	if (gmtime_r(&now, &utc) == NULL || strftime(scope->date, sizeof(scope->date), "%Y%m%d", &utc) == 0 ||
+		strftime(scope->time, sizeof(scope->time), "%Y%m%dT%H%M%SZ", &utc) == 0)
+		return false;
+	append(url, scope->host, "/?", NULL);
 	append_parameters(url, key, scope, false);
 	append(url, "&X-Amz-Signature=", NULL);
 	memset(&text, 0, sizeof(text));
-	ok = append_text(&text, key, scope) && tk_aws_sign(key->secret, scope->date, scope->region, SERVICE, &text, url);
+	ok = append_text(&text, key, scope) &&
+		tk_aws_sign(key->secret, scope->date, scope->region, scope->service, &text, url);
 	tk_buffer_free(&text);
-	append(url, "&User-Agent=transactional_kafka", NULL);
-	return ok && !url->failed;
+	return ok;
 }
 
 bool
@@ -194,15 +211,43 @@ tk_append_base64url(TkBuffer *to, const void *bytes, size_t len)
 bool
 tk_aws_token(const TkAwsKey *key, const char *region, time_t now, TkBuffer *token)
 {
-	Scope		scope = {region, "", ""};
-	struct tm	utc;
+	char		host[TK_AWS_REGION_MAX + sizeof("kafka..amazonaws.com")];
+	Scope		scope = {.region = region,.service = "kafka-cluster",.host = host,.action = "kafka-cluster%3AConnect"};
 	TkBuffer	url;
 	bool		ok;
 
+	snprintf(host, sizeof(host), "kafka.%s.amazonaws.com", region);
 	memset(&url, 0, sizeof(url));
-	ok = gmtime_r(&now, &utc) != NULL && strftime(scope.date, sizeof(scope.date), "%Y%m%d", &utc) > 0 &&
-		strftime(scope.time, sizeof(scope.time), "%Y%m%dT%H%M%SZ", &utc) > 0 &&
-		append_url(&url, key, &scope) && tk_append_base64url(token, url.data, url.len);
+	append(&url, "https://", NULL);
+	ok = append_url(&url, key, &scope, now);
+	append(&url, "&User-Agent=transactional_kafka", NULL);
+	ok = ok && !url.failed && tk_append_base64url(token, url.data, url.len);
 	tk_buffer_free(&url);
 	return ok;
+}
+
+bool
+tk_rds_token(const TkAwsKey *key, const char *region, const char *address, const char *user, time_t now,
+			 TkBuffer *token)
+{
+	Scope		scope = {.region = region,.service = "rds-db",.host = address,.action = "connect",.user = user};
+	bool		ok = append_url(token, key, &scope, now);
+
+	tk_buffer_char(token, '\0');
+	return ok && !token->failed;
+}
+
+/* China has names such as shop.a1b2c3.rds.cn-north-1.amazonaws.com.cn.  A global database has "global" for a region. */
+bool
+tk_rds_region(const char *host, char region[TK_AWS_REGION_MAX + 1])
+{
+	const char *end = strstr(host, ".rds.amazonaws.com");
+	const char *start;
+
+	if (end == NULL && (end = strstr(host, ".amazonaws.com.cn")) == NULL)
+		return false;
+	for (start = end; start > host && start[-1] != '.';)
+		start--;
+	snprintf(region, TK_AWS_REGION_MAX + 1, "%.*s", (int) (end - start), start);
+	return tk_aws_region_valid(region) && strcmp(region, "global") != 0;
 }

@@ -1,6 +1,6 @@
 /*
  * aws_token.h
- *	  Tokens by which Amazon MSK knows an IAM user or role.
+ *	  Tokens by which Amazon MSK and RDS know an IAM user or role.
  */
 #ifndef TK_AWS_TOKEN_H
 #define TK_AWS_TOKEN_H
@@ -28,6 +28,13 @@ typedef struct TkAwsKey
  * Returns false if memory is missing or OpenSSL fails.
  */
 extern bool tk_aws_token(const TkAwsKey *key, const char *region, time_t now, TkBuffer *token);
+
+/* The same for a user of RDS or Aurora.  "address" is host:port, in lower case. */
+extern bool tk_rds_token(const TkAwsKey *key, const char *region, const char *address, const char *user, time_t now,
+						 TkBuffer *token);
+
+/* Takes the region from a name such as shop.a1b2c3.eu-central-1.rds.amazonaws.com.  Returns false if it has none. */
+extern bool tk_rds_region(const char *host, char region[TK_AWS_REGION_MAX + 1]);
 
 /* Appends the signature that AWS's Signature Version 4 gives a text.  "date" has the form 20261220. */
 extern bool tk_aws_sign(const char *secret, const char *date, const char *region, const char *service,

@@ -71,7 +71,7 @@ tk_open_reader(const TkRelay *relay)
 	tk_close_reader();
 	reader_context = AllocSetContextCreate(round_context, "relay reader", ALLOCSET_DEFAULT_SIZES);
 	MemoryContextSwitchTo(reader_context);
-	reader = tk_connect_source(relay->conninfo, false, tk_watch_reads);
+	reader = tk_connect_source(relay->conninfo, relay->login, false, tk_watch_reads);
 	MemoryContextSwitchTo(caller);
 	return reader;
 }

@@ -131,7 +131,7 @@ connect_to_source(void)
 	relay = tk_load_relay();
 	if (relay == NULL || relay->conninfo == NULL)
 		tk_raise_changed();
-	source = tk_connect_source(relay->conninfo, false, NULL);
+	source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
 	MemoryContextSwitchTo(caller);
 }
 

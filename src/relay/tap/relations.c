@@ -109,7 +109,7 @@ ask_source(const char *sql, int nargs, const char *const *args)
 
 		connection_context = AllocSetContextCreate(TopMemoryContext, "relay catalog", ALLOCSET_DEFAULT_SIZES);
 		MemoryContextSwitchTo(connection_context);
-		source = tk_connect_source(tk_tapped_relay->conninfo, false, NULL);
+		source = tk_connect_source(tk_tapped_relay->conninfo, tk_tapped_relay->login, false, NULL);
 		MemoryContextSwitchTo(caller);
 	}
 	return tk_ask_source(source, tk_tapped_relay, sql, nargs, args);

@@ -12,6 +12,7 @@
 #include "utils/memutils.h"
 #include "utils/timeout.h"
 
+#include "relay/aws_login.h"
 #include "relay/conninfo.h"
 #include "relay/entry.h"
 #include "relay/settings.h"
@@ -81,6 +82,15 @@ tk_end_patience(void)
 	set_receiver_timeout(0);
 }
 
+/* Each attempt to connect and the start of the stream read the relay's present definition. */
+static void
+begin_with_relay(void)
+{
+	StartTransactionCommand();
+	MemoryContextSwitchTo(TopMemoryContext);
+	tk_tapped_relay = tk_require_relay(MySubscription->name + strlen(TK_RELAY_PREFIX));
+}
+
 /* PostgreSQL would wait for ever for a host that accepts the connection and doesn't answer. */
 WalReceiverConn *
 tk_connect_stream(const char *conninfo, TK_CONNECT_FLAGS(bool), const char *name, char **error)
@@ -88,12 +98,18 @@ tk_connect_stream(const char *conninfo, TK_CONNECT_FLAGS(bool), const char *name
 	MemoryContext caller = CurrentMemoryContext;
 	const char *other_hosts = tk_skip_first_host(conninfo);
 	WalReceiverConn *volatile conn = NULL;
+	volatile bool is_cut_off = false;
+	const char *attempt;
 
 	tk_pin_apply_worker();
+	begin_with_relay();
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
+	attempt = tk_tapped_relay->login == TK_LOGIN_AWS ? tk_sign_conninfo(conninfo) : conninfo;
 	enable_timeout_after(STATEMENT_TIMEOUT, TK_CONNECT_MS);
 	PG_TRY();
 	{
-		conn = (tk_receiver->walrcv_connect) (conninfo, TK_CONNECT_FLAGS(), name, error);
+		conn = (tk_receiver->walrcv_connect) (attempt, TK_CONNECT_FLAGS(), name, error);
 	}
 	PG_CATCH();
 	{
@@ -101,9 +117,16 @@ tk_connect_stream(const char *conninfo, TK_CONNECT_FLAGS(bool), const char *name
 			PG_RE_THROW();
 		MemoryContextSwitchTo(caller);
 		FlushErrorState();
-		conn = tk_connect_stream(other_hosts, TK_CONNECT_FLAGS(), name, error);
+		is_cut_off = true;
 	}
 	PG_END_TRY();
+
+	/* After a refusal libpq has tried the other hosts itself, unless it had a token and so only the first host. */
+	if (conn == NULL && other_hosts != NULL && (is_cut_off || tk_tapped_relay->login == TK_LOGIN_AWS))
+	{
+		disable_timeout(STATEMENT_TIMEOUT, false);
+		return tk_connect_stream(other_hosts, TK_CONNECT_FLAGS(), name, error);
+	}
 	enable_timeout_after(STATEMENT_TIMEOUT, 2 * TK_CONNECT_MS);
 	return conn;
 }
@@ -162,9 +185,7 @@ tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *options)
 	bool		has_begun;
 
 	begin_patience();
-	StartTransactionCommand();
-	MemoryContextSwitchTo(TopMemoryContext);
-	tk_tapped_relay = tk_require_relay(MySubscription->name + strlen(TK_RELAY_PREFIX));
+	begin_with_relay();
 	if (!tk_tapped_relay->attached)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
