@@ -9,7 +9,6 @@
 
 #include "miscadmin.h"
 #include "utils/formatting.h"
-#include "utils/timestamp.h"
 
 #include "kafka/auth/aws_endpoints.h"
 #include "kafka/auth/aws_keys.h"
@@ -57,8 +56,7 @@ make_token(const char *host, const char *port, const char *user)
 				 errhint("Give the relay's machine or container an AWS role, or set AWS_ACCESS_KEY_ID and "
 						 "AWS_SECRET_ACCESS_KEY in the environment of the relay's server and restart that server.")));
 	}
-	token = tk_rds_token(&key, region, address, user, timestamptz_to_time_t(GetCurrentTimestamp()), &buffer) ?
-		pstrdup(buffer.data) : NULL;
+	token = tk_rds_token(&key, region, address, user, time(NULL), &buffer) ? pstrdup(buffer.data) : NULL;
 	tk_aws_key_free(&key);
 	tk_buffer_free(&buffer);
 	if (token == NULL)

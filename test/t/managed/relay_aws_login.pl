@@ -3,7 +3,6 @@
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
 use HttpServer;
 use JSON::PP qw(encode_json);
 use List::Util qw(any uniq);
@@ -19,18 +18,17 @@ my $files = PostgreSQL::Test::Utils::tempdir();
 my ($secret, $session) = ('hidden+sesame/42', 'hidden_session');
 my $lifetime = 900;
 
-# The relay and the stand-in for RDS each have a clock that is ahead by the seconds in a file.
+# Stops the clock of the stand-in for RDS at this time.
 sub set_clock
 {
-	my ($name, $seconds) = @_;
+	my ($time) = @_;
 
-	append_to_file("$files/next", $seconds);
-	rename "$files/next", "$files/$name" or die "$name: $!";
+	append_to_file("$files/next", $time);
+	rename "$files/next", "$files/clock" or die "clock: $!";
 	return;
 }
 
-set_clock($_, 0) foreach qw(relay rds);
-system_or_bail(qw(gcc -shared -fPIC -o), "$files/wall_clock.so", dirname(__FILE__) . '/../tools/wall_clock.c');
+set_clock(time);
 system_or_bail(qw(openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=127.0.0.1),
 	'-keyout', "$files/key", '-out', "$files/crt");
 chmod 0600, "$files/key" or die "chmod: $!";
@@ -39,7 +37,7 @@ my $source = new_source('source',
 	"listen_addresses = '127.0.0.1'\nssl = on\nssl_cert_file = '$files/crt'\nssl_key_file = '$files/key'");
 my $port = $source->port;
 my $rds = RdsLogin->new(address => "127.0.0.1:$port", region => 'eu-central-1', keys => { ASIASHOP => $secret },
-	clock => sub { time + slurp_file("$files/rds") });
+	clock => sub { slurp_file("$files/clock") });
 my $container = HttpServer->new(
 	sub {
 		return -e "$files/has_role" ? encode_json({ AccessKeyId => 'ASIASHOP', SecretAccessKey => $secret,
@@ -60,7 +58,6 @@ query($source, q(CREATE ROLE admin LOGIN SUPERUSER PASSWORD 'plain'; CREATE TABL
 	INSERT INTO orders VALUES (1)));
 set_method($rds->method);
 my $relay = do {
-	local @ENV{qw(LD_PRELOAD WALL_CLOCK)} = ("$files/wall_clock.so", "$files/relay");
 	local @ENV{qw(AWS_REGION AWS_CONTAINER_CREDENTIALS_FULL_URI)} = ('eu-central-1', $container->url . '/key');
 	new_relay('relay', 'log_min_messages = debug1');
 };
@@ -94,12 +91,12 @@ has_copies($relay, $source, 'it copies and streams');
 is(query($relay, "SELECT kafka.relay_finds_lost('iam', '$address', 'aws')"), 't', "the image's question logs in too");
 is_deeply([ uniq map { $_->[0] } $rds->logins ], ['valid'], 'each token is valid for its host');
 
-# All tokens so far expire, and so do the new ones while the relay's clock is late.
-set_clock(rds => $lifetime + 60);
+# First all tokens count as expired, and then only those that were signed so far.
+set_clock(time + 86400);
 query($source, q(SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'admin'));
 query($source, 'INSERT INTO orders VALUES (3)');
 relay_becomes($relay, qr/^retrying.*authentication failed.*rds-db:connect.*clock/s, 'an expired token is refused');
-set_clock(relay => $lifetime + 60);
+set_clock(time + $lifetime + 1);
 has_copies($relay, $source, 'the relay goes on with new tokens after the old ones have expired');
 is_deeply([ sort +uniq map { $_->[0] } $rds->logins ], [qw(expired valid)], 'no token was refused for another cause');
 
