@@ -50,7 +50,7 @@ encode_with_old_key(Pipe *p, TkOperation operation)
 	TkTransaction transaction = {.xid = 7,.commit_lsn = COMMIT_LSN,.commit_us = 5000,.position = CHANGE_LSN};
 	TkValue		old[3] = {p->values[0], {.kind = TK_VALUE_NULL}, {.kind = TK_VALUE_NULL}};
 	TkValue		new[3] = {{.kind = TK_VALUE_TEXT,.len = 1,.data = "2"}, p->values[1], p->values[2]};
-	TkChange	change = {operation, &p->relation, 'K', old, new, CHANGE_LSN};
+	TkChange	change = {operation, &p->relation, 'K', old, new, CHANGE_LSN, NULL};
 
 	transaction.id_has_position = p->options.layout.like_debezium;
 	p->out.len = 0;
@@ -163,6 +163,32 @@ fields_of_the_envelope_follow_the_columns_or_are_headers(void)
 }
 
 static void
+a_tombstone_has_room_for_all_headers(void)
+{
+	TkAddition	headers[TK_ADDED_HEADERS_MAX];
+	Pipe		p;
+
+	for (int i = 0; i < TK_ADDED_HEADERS_MAX; i++)
+	{
+		headers[i].field = tk_find_event_field("op");
+		headers[i].name = "__op";
+	}
+	describe_orders(&p, FORM_JSON, &tk_encoder_unwrapped);
+	p.options.tombstones = p.options.metadata_headers = true;
+	p.options.source_name = "shard";
+	p.options.layout.context_headers = p.options.layout.like_debezium = true;
+	p.options.layout.deletes = TK_DELETES_REWRITE;
+	p.options.layout.headers.items = headers;
+	p.options.layout.headers.n = COUNT(headers);
+	p.options.layout.changed_header = "changed";
+	p.options.layout.unchanged_header = "unchanged";
+	open_layout(&p);
+	encode_with_old_key(&p, TK_UPDATE);
+	CHECK_INT(p.records[1].nheaders, TK_MAX_HEADERS);
+	close_pipe(&p);
+}
+
+static void
 a_null_value_has_the_schema_of_after(void)
 {
 	Pipe		p;
@@ -205,7 +231,7 @@ unlogged_columns_of_all_types_can_be_read(void)
 		TkRowDigest digest;
 		TkRawRecord raw;
 		Pipe		p;
-		TkChange	change = {TK_DELETE, &p.relation, 'K', p.values, NULL, CHANGE_LSN};
+		TkChange	change = {TK_DELETE, &p.relation, 'K', p.values, NULL, CHANGE_LSN, NULL};
 
 		describe_pipe(&p, (Form) form, true, true, samples, NSAMPLES);
 		p.options.layout.like_debezium = true;
@@ -233,7 +259,7 @@ key_headers_are_those_of_connects_header_converter(void)
 	p.relation.nkeys = 2;
 	open_layout(&p);
 	{
-		TkChange	change = {TK_INSERT, &p.relation, 0, NULL, p.values, CHANGE_LSN};
+		TkChange	change = {TK_INSERT, &p.relation, 0, NULL, p.values, CHANGE_LSN, NULL};
 		TkSpan		key = tk_append_new_key(p.relation.plan, &change, &p.out);
 		TkBytes		header = span_bytes(&p, tk_key_for_header(p.relation.plan, &change, false, key, &p.out));
 
@@ -313,7 +339,7 @@ a_string_that_could_be_another_rows_key_is_refused(void)
 	};
 	TkBuffer	json = {0};
 	Pipe		p;
-	TkChange	change = {TK_INSERT, &p.relation, 0, NULL, p.values, CHANGE_LSN};
+	TkChange	change = {TK_INSERT, &p.relation, 0, NULL, p.values, CHANGE_LSN, NULL};
 
 	describe_pipe(&p, FORM_JSON, true, true, pair, 2);
 	choose_key(&p, TK_KEY_STRING, false, false, 0, 2);
@@ -457,6 +483,7 @@ main(void)
 {
 	a_changed_key_is_deleted_as_the_option_says();
 	fields_of_the_envelope_follow_the_columns_or_are_headers();
+	a_tombstone_has_room_for_all_headers();
 	a_null_value_has_the_schema_of_after();
 	debeziums_conventions_fill_before_and_number_by_position();
 	unlogged_columns_of_all_types_can_be_read();
