@@ -1,7 +1,7 @@
 # Stands in for the part of Amazon RDS that judges tokens, in a process of its own on loopback. A source asks it for
 # each login by the method "ldap" of pg_hba.conf, and so wants the password in clear, as RDS does.
 #
-#   my $rds = RdsLogin->new(address => 'localhost:5432', region => ..., keys => { ID => SECRET }, clock => sub { time });
+#   my $rds = RdsLogin->new(address => 'host:5432', region => ..., keys => { ID => SECRET }, clock => sub { time });
 #   $rds->method    for pg_hba.conf
 #   $rds->logins    each attempt so far, as [verdict, token]
 package RdsLogin;
