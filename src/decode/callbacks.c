@@ -14,6 +14,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "decode/admitted.h"
 #include "decode/callbacks.h"
 #include "decode/change.h"
 #include "decode/committed.h"
@@ -51,10 +52,10 @@ static int64 changes;			/* of that transaction so far */
 static bool is_sent_already;	/* by the connector of a relay's source, or by a lost pipeline */
 
 static inline TkChangeId
-assign_id(char op, XLogRecPtr lsn)
+make_id(char op, int64 number, XLogRecPtr lsn)
 {
 	static int	until_pause = PAUSE_CHANGES;
-	TkChangeId	id = {transaction.commit_lsn, ++changes, lsn, transaction.xid, op};
+	TkChangeId	id = {transaction.commit_lsn, number, lsn, transaction.xid, op};
 
 	if (unlikely(--until_pause == 0))
 	{
@@ -63,6 +64,12 @@ assign_id(char op, XLogRecPtr lsn)
 		tk_check_interrupts();
 	}
 	return id;
+}
+
+static inline TkChangeId
+assign_id(char op, XLogRecPtr lsn)
+{
+	return make_id(op, ++changes, lsn);
 }
 
 void
@@ -225,7 +232,15 @@ receive_message(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, XLogRecPtr 
 {
 	bool		has_our_prefix = strcmp(prefix, TK_MESSAGE_PREFIX) == 0;
 
-	/* reorder.c has queued no other message with this prefix than one with supplied rows. */
+	/* No message of a user is queued under its own prefix, so these two prefixes can be trusted. */
+	if (strcmp(prefix, TK_ADMITTED_PREFIX) == 0)
+	{
+		TkChangeId	id = make_id('m', TK_LOGICAL_MESSAGE_BIT | (int64) lsn, lsn);
+
+		if (!is_sent_already && (tk_pipeline->options->any_origin || txn->origin_id == NO_ORIGIN))
+			tk_decode_message(id, content, size);
+		return;
+	}
 	if (strcmp(prefix, TK_PASSED_PREFIX) == 0)
 	{
 		tk_end_changes(txn->end_lsn);

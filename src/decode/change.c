@@ -31,6 +31,7 @@
 #include "decode/unchanged.h"
 #include "decode/unknown_values.h"
 #include "decode/wanted_rows.h"
+#include "emit/logical_message.h"
 #include "emit/message.h"
 #include "emit/row.h"
 #include "emit/skips.h"
@@ -462,7 +463,10 @@ tk_decode_message(TkChangeId id, const char *content, Size size)
 		return;
 	caller = MemoryContextSwitchTo(change_context);
 	begin_emitting();
-	tk_emit_message(&id, content, size);
+	if (tk_is_logical_message(&id))
+		tk_emit_logical_message(&id, tk_unwrap_message(content, size));
+	else
+		tk_emit_message(&id, content, size);
 	tk_error_scope.emitting = false;
 	MemoryContextSwitchTo(caller);
 	MemoryContextReset(change_context);

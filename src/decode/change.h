@@ -23,7 +23,7 @@ extern void tk_decode_row(TkTuples *tuples);
 /* Sends several rows of that block in the same way. */
 extern void tk_decode_rows(TkTuples *rows, int n);
 
-/* Sends a message of that transaction that has produce()'s prefix. */
+/* Sends a message of that transaction that has produce()'s prefix, or a wrapped one of the option "messages". */
 extern void tk_decode_message(TkChangeId id, const char *content, Size size);
 
 #endif							/* TK_DECODE_CHANGE_H */

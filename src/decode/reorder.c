@@ -15,6 +15,7 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "decode/admitted.h"
 #include "decode/callbacks.h"
 #include "decode/compression.h"
 #include "decode/packing.h"
@@ -477,6 +478,7 @@ tk_reorder_init(LogicalDecodingContext *ctx, bool other_plugin)
 	ctx->reorder->begin = begin_replay;
 	ctx->reorder->message = replay_message;
 	ctx->reorder->commit = commit_replay;
+	tk_begin_admitting();
 
 	/* Before version 16, the block that holds the changes would be freed and set up again for each transaction. */
 	(void) ReorderBufferAllocChange(ctx->reorder);
@@ -515,17 +517,19 @@ tk_reorder_record(LogicalDecodingContext *ctx)
 	TkPassedHead head;
 	StringInfoData rest;
 	bool		is_passed = is_message && tk_open_passed_rows(ctx->reader, &head, &rest) &&
-	!tk_is_supply_of_others(&head, rest);
+	head.kind != TK_PASSED_MESSAGE && !tk_is_supply_of_others(&head, rest);
+	bool		is_foreign = is_message && !is_passed && !tk_is_marker(ctx->reader) &&
+	!tk_is_unknown_values_note(ctx->reader) && tk_pass_foreign_message(ctx->reader, reorder);
 	Size		limit;
 
-	if (is_message && !is_passed && !tk_is_marker(ctx->reader) && !tk_is_unknown_values_note(ctx->reader) &&
-		tk_pass_foreign_message(ctx->reader, reorder))
-		return;
 	logical_decoding_work_mem = MAX_KILOBYTES;
-	LogicalDecodingProcessRecord(ctx, ctx->reader);
+	if (is_foreign)
+		tk_queue_if_admitted(ctx);
+	else
+		LogicalDecodingProcessRecord(ctx, ctx->reader);
 	if (is_passed && head.kind != TK_PASSED_SUPPLY && reorder->size > before)
 		tk_queue_passed_change(ctx, &head, &rest);
-	else if (is_message && reorder->size > before)
+	else if (is_message && !is_foreign && reorder->size > before)
 		move_new_message(reorder->by_txn_last_txn);
 	else if (unlikely(tk_is_moving_delete(ctx->reader)) && reorder->size > before)
 		tk_mark_moving_delete(dlist_tail_element(ReorderBufferChange, node, &reorder->by_txn_last_txn->changes));

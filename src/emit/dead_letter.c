@@ -4,6 +4,8 @@
  *
  * Either the pipeline stops at the record's change, so that kafka.skip() can go on after it.  Or a dead letter describes the
  * record in a topic of its own, in the same Kafka transaction, which stays whole.
+ *
+ * Any role can write a logical message, so one whose size or bytes are refused becomes a dead letter in either case.
  */
 #include "postgres.h"
 
@@ -22,7 +24,7 @@ static TkTopicRoute *dead_letters = NULL;
 void
 tk_dead_letter_init(void)
 {
-	if (tk_wants_dead_letters())
+	if (tk_has_dead_letters(tk_pipeline->options))
 		dead_letters = tk_reserved_route(tk_own_topic(&tk_pipeline->definition->routing.naming, "dead_letter"));
 }
 
@@ -55,6 +57,8 @@ describe_change(const TkChangeId *id, const char *object, const char *topic)
 	if (id->number < 0)
 		return psprintf("the %s of transaction %u for topic \"%s\", at " TK_LSN, id->number == TK_CHANGE_BEGIN ? "BEGIN" : "END",
 						id->xid, topic, LSN_FORMAT_ARGS(id->commit_lsn));
+	if (tk_is_logical_message(id))
+		return psprintf("%s: in transaction %u, at " TK_LSN, object, id->xid, LSN_FORMAT_ARGS(id->lsn));
 	if (id->op == 'r')
 		return psprintf("%s: row " INT64_FORMAT " of block " INT64_FORMAT ", which transaction %u has written", object,
 						TK_OFFSET_OF(id), TK_BLOCK_OF(id), id->xid);
@@ -99,9 +103,11 @@ tk_make_dead_letter(const TkChangeId *id, TkDeadLetter *letter, TkSpan key, cons
 	if (letter->table != NULL)
 		description = tk_describe_changed_row(letter->op, letter->schema, letter->table, key);
 	else
-		description = psprintf("a record of kafka.produce() for topic \"%s\", %s", letter->topic, describe_key(key));
+		description = psprintf("%s for topic \"%s\", %s",
+							   tk_is_logical_message(id) ? "a logical message" : "a record of kafka.produce()",
+							   letter->topic, describe_key(key));
 	description = describe_change(id, description, letter->topic);
-	if (dead_letters == NULL)
+	if (!tk_wants_dead_letters() && !tk_is_logical_message(id))
 		tk_stop_at_change(id, description, hint, reason);
 
 	warn_of_letter(description, reason);
@@ -142,7 +148,7 @@ tk_handle_refused(const TkSuspect *suspect, const TkTopicRoute *route, const cha
 		tk_stop_at_change(id, description,
 						  "Have the topic of dead letters take records with and without a key, then CALL kafka.resume().",
 						  psprintf("dead letter refused: %s", reason));
-	if (dead_letters == NULL)
+	if (!tk_wants_dead_letters() && (!tk_is_logical_message(id) || error->cause == TK_CAUSE_AUTHORIZATION))
 		tk_stop_at_change(id, description, tk_propose_cutting(TK_REFUSED_HINT, is_large_row), reason);
 
 	/* No record for the topic can be sent, so the topic is remembered beside the record. */

@@ -20,7 +20,7 @@ extern const char *tk_propose_cutting(const char *hint, bool may_help);
 /* Needs the pool. */
 extern void tk_dead_letter_init(void);
 
-/* Returns the route of the topic for dead letters; NULL: the pipeline stops instead. */
+/* Returns the route of the topic for dead letters; NULL: the pipeline has none. */
 extern TkTopicRoute *tk_dead_letter_route(void);
 
 /*

@@ -347,9 +347,8 @@ find_overlap(const TkChangeId *id, Oid relid)
 	return tk_is_overlapping(id->xid, id->commit_lsn) ? tk_find_overlap(id, relid) : TK_OVERLAP_NONE;
 }
 
-/* relation: NULL if it isn't known */
-static void
-count_sent_event(TkRelation *relation)
+void
+tk_count_sent_event(TkRelation *relation)
 {
 	tk_begin_counting(relation);
 	if (relation != NULL)
@@ -371,7 +370,7 @@ pass_sent_row(const TkRowChange *row, bool may_lack_records)
 	if (relation->outbox.routed ||
 		!tk_has_records(tk_pipeline->options->envelope, tk_encode_options, row->change.operation))
 	{
-		count_sent_event(relation);
+		tk_count_sent_event(relation);
 		return;
 	}
 	may_lack_records = may_lack_records && find_trouble(row).reason == NULL;
@@ -515,7 +514,7 @@ tk_emit_undecodable(const TkRowChange *row, Oid relid, const char *schema, const
 	}
 	if (find_overlap(&row->id, relation != NULL ? relation->relid : relid) != TK_OVERLAP_NONE)
 	{
-		count_sent_event(relation);
+		tk_count_sent_event(relation);
 		return;
 	}
 	delivery.obstacle.reason = psprintf(row->id.op == 'r' ? "an existing row of table \"%s.%s\" can't be read: %s" :

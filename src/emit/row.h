@@ -35,4 +35,7 @@ extern void tk_emit_stale_key(const TkRowChange *row, const TkMendKey *key);
 extern void tk_emit_undecodable(const TkRowChange *row, Oid relid, const char *schema, const char *table,
 								const char *error);
 
+/* Counts an event that a connector has sent.  relation: NULL if it isn't known. */
+extern void tk_count_sent_event(TkRelation *relation);
+
 #endif							/* TK_ROW_H */

@@ -138,6 +138,7 @@ typedef struct TkRelation
 	uint32_t	relid;			/* OID of the table, or of its partition root */
 	const char *schema;			/* UTF-8 */
 	const char *table;			/* UTF-8 */
+	bool		is_message;		/* it is no table, and its rows are the prefix and content of logical messages */
 	char		replica_identity;	/* 'd' | 'n' | 'f' | 'i', as in pg_class */
 	int			ncolumns;
 	TkColumn   *columns;

@@ -30,7 +30,7 @@ typedef struct TkDeadLetter
 	const char *topic;			/* the topic for which the record was meant; NULL = not known */
 	const char *schema;			/* NULL = the record isn't about a table */
 	const char *table;
-	char		op;				/* 'c' | 'u' | 'd' | 't'; 0 = the record isn't about a table */
+	char		op;				/* 'c' | 'u' | 'd' | 't'; 'm': a logical message; 0 = neither */
 	const char *key;			/* NULL = the record has no key */
 	size_t		key_len;
 	const TkTransaction *transaction;

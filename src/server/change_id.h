@@ -35,6 +35,18 @@ typedef struct TkChangeId
 /* The number for all changes of a table.  No table has an OID below FirstNormalObjectId. */
 #define TK_CHANGES_OF_TABLE(relid) (-(int64) (relid))
 
+/*
+ * A message of the option "messages" is numbered by its position, above all counted numbers.  So no number changes with
+ * that option.
+ */
+#define TK_LOGICAL_MESSAGE_BIT (INT64CONST(1) << 62)
+
+static inline bool
+tk_is_logical_message(const TkChangeId *id)
+{
+	return id->op == 'm' && id->number >= TK_LOGICAL_MESSAGE_BIT;
+}
+
 /* No position in the WAL is below this. */
 #define TK_SNAPSHOTS_END 0x100000
 

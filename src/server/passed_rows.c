@@ -129,6 +129,26 @@ tk_write_passed_rows(StringInfo message)
 	tk_write_origin = origin;
 }
 
+void
+tk_write_passed_message(const TkLogicalMessage *message)
+{
+	TkPassedHead head = {.version = TK_PASSED_VERSION,.kind = TK_PASSED_MESSAGE};
+	StringInfo	passed = makeStringInfo();
+
+	appendBinaryStringInfo(passed, (const char *) &head, sizeof(head));
+	tk_wrap_message(passed, message, TK_LOGICAL_MESSAGE_MAX);
+	tk_write_passed_rows(passed);
+}
+
+bool
+tk_resembles_passed_rows(const TkLogicalMessage *message)
+{
+	uint16		version = TK_PASSED_VERSION;
+
+	return strcmp(message->prefix, TK_PASSED_PREFIX) == 0 && message->size > sizeof(TkPassedHead) &&
+		memcmp(message->content, &version, sizeof(version)) == 0;
+}
+
 bool
 tk_open_passed_rows(XLogReaderState *record, TkPassedHead * head, StringInfo rest)
 {

@@ -14,6 +14,7 @@
 #include "lib/stringinfo.h"
 #include "utils/relcache.h"
 
+#include "server/logical_messages.h"
 #include "server/relay_writes.h"
 
 #define TK_PASSED_PREFIX "tk"
@@ -24,7 +25,7 @@
 typedef struct TkPassedHead
 {
 	uint16		version;
-	uint16		kind;			/* TK_PASSED_SUPPLY, or the letter of pgoutput's Insert, Update or Delete */
+	uint16		kind;			/* the letter of pgoutput's Insert, Update or Delete, or a kind below */
 	Oid			tablespace;		/* of the copy */
 	Oid			file;
 	TransactionId source_xid;
@@ -32,6 +33,9 @@ typedef struct TkPassedHead
 
 /* The head of a change is followed by the old and the new row.  With this kind, TkSupplyHead and any rows follow. */
 #define TK_PASSED_SUPPLY 'r'
+
+/* With this kind the head names no file, and a wrapped message of the source follows (logical_messages.h). */
+#define TK_PASSED_MESSAGE 'M'
 
 typedef struct TkSupplyHead
 {
@@ -50,6 +54,12 @@ extern TkUnknownValues *tk_make_passed_note(Relation copy, const Bitmapset *unkn
 extern StringInfo tk_begin_passed_rows(Relation copy, char kind, TransactionId source_xid);
 extern void tk_append_passed_row(StringInfo message, HeapTuple row, const TkUnknownValues *note);
 extern void tk_write_passed_rows(StringInfo message);
+
+/* Writes a message of the kind TK_PASSED_MESSAGE. */
+extern void tk_write_passed_message(const TkLogicalMessage *message);
+
+/* A source may be a relay too, and its stream doesn't tell the origin of a message. */
+extern bool tk_resembles_passed_rows(const TkLogicalMessage *message);
 
 /* Is the record such a message of this database?  Then this sets *head, and *rest to what follows the head. */
 extern bool tk_open_passed_rows(XLogReaderState *record, TkPassedHead * head, StringInfo rest);

@@ -300,16 +300,39 @@ follow_transactions(TkConnector *c, const List *chain)
 	return strcmp(topic, usual) != 0 ? list_make1(tk_write_object(tk_write_rule(tk_quote_regex(usual), topic))) : NIL;
 }
 
-/* With pgoutput the connector sends messages without any setting.  It ignores topic.delimiter for their topic. */
+static List *
+take_prefixes(TkConnector *c, const char *setting)
+{
+	List	   *patterns = tk_take_regexes(c, setting, TK_REGEX_NAME);
+	ListCell   *lc;
+
+	foreach(lc, patterns)
+		lfirst(lc) = ((TkRegex *) lfirst(lc))->pattern;
+	return patterns;
+}
+
+/*
+ * With pgoutput the connector sends messages without any setting, so only a list of prefixes shows that consumers need
+ * them.  The connector ignores topic.delimiter for their topic.
+ */
 static void
-note_messages(TkConnector *c, const List *chain)
+translate_messages(TkConnector *c, const List *chain)
 {
 	const TkSetting *excluded = tk_find_setting(c, "message.prefix.exclude.list");
 	const char *topic = psprintf("%s.message", c->prefix);
+	List	   *patterns;
+	char	   *others = ".*";
 	const ListCell *lc;
 
 	if (!c->uses_pgoutput || (excluded != NULL && strcmp(excluded->value, ".*") == 0))
 		return;
+	if ((patterns = take_prefixes(c, "message.prefix.include.list")) != NIL)
+	{
+		tk_add_option(c, "message.prefix.include.list", "messages", tk_write_strings(patterns));
+		return;
+	}
+	if ((patterns = take_prefixes(c, "message.prefix.exclude.list")) != NIL)
+		others = psprintf("(?!(?:%s)$).*", tk_join(patterns, "|"));
 	foreach(lc, chain)
 	{
 		const char *routed = route_topic(lfirst(lc), topic);
@@ -318,8 +341,8 @@ note_messages(TkConnector *c, const List *chain)
 			topic = routed;
 	}
 	tk_add_note(c, psprintf("The connector sends the messages of pg_logical_emit_message() to the topic %s. THE "
-							"PIPELINE DOES NOT SEND THEM. If consumers need them, write them to an outbox table%s.",
-							topic, c->source != NULL ? " at the source" : ", or call kafka.produce()"));
+							"PIPELINE DOES NOT SEND THEM. If consumers need them, a superuser adds the option "
+							"\"messages\": %s.", topic, tk_write_strings(list_make1(others))));
 }
 
 /* For a transformation that becomes options of the pipeline.  Returns whether it applies to the tables of changes. */
@@ -411,7 +434,7 @@ tk_translate_transforms(TkConnector *c)
 	foreach(lc, c->tables)
 		follow_chain(c, chain, name_topic(c, lfirst(lc)), lfirst(lc));
 	rules = list_concat(rules, collect_rules(chain));
-	note_messages(c, chain);
+	translate_messages(c, chain);
 
 	c->old_rows = true;
 	foreach(lc, chain)

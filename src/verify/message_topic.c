@@ -2,8 +2,9 @@
  * message_topic.c
  *	  Tells kafka.check() whether a connector has sent messages of pg_logical_emit_message().
  *
- * Debezium sends them without any setting, and a pipeline never does, so only their topic shows that a takeover would
- * end them.  Scripts fail on the state "warning", so the row is mere advice unless the topic has such records.
+ * Debezium sends them without any setting, and a pipeline only with the option "messages".  So only their topic shows
+ * that a takeover would end them.  Scripts fail on the state "warning", so the row is mere advice unless the topic has
+ * such records.
  */
 #include "postgres.h"
 
@@ -25,9 +26,9 @@ add_row(TkKeyCheck *request, const char *topic, const char *state, const char *f
 	snprintf(row->item, sizeof(row->item), "messages in topic %s", topic);
 	strlcpy(row->state, state, sizeof(row->state));
 	snprintf(row->found, sizeof(row->found), "the connector sends the messages of pg_logical_emit_message() there, "
-			 "and a pipeline does not; %s", finding);
-	strlcpy(row->hint, "If consumers need such messages, write them to an outbox table instead, or keep a connector "
-			"for them.", sizeof(row->hint));
+			 "and the pipeline does not; %s", finding);
+	strlcpy(row->hint, "If consumers need such messages, a superuser creates the pipeline with the option "
+			"{\"messages\": \".*\"}.", sizeof(row->hint));
 	request->nrows++;
 }
 
@@ -50,9 +51,7 @@ tk_check_message_topic(TkKeyCheck *request, const List *table_topics)
 	TkTail		tail = {.topic = name.topic,.wanted = 1,.until_us = tk_deadline_in(TOPIC_MS)};
 	TkKafkaError error;
 
-	/* Debezium ignores topic.delimiter for this topic. */
-	snprintf(name.topic, sizeof(name.topic), "%s.message", naming->prefix);
-	if (tk_apply_topic_rules(naming->rules, &name) != NULL)
+	if (tk_pipeline->options->messages != NIL || tk_name_message_topic(naming, &name) != NULL)
 		return;
 	if (is_shared(naming, name.topic, table_topics))
 		add_row(request, name.topic, "ok", "the topic is not searched for them, because it gets other records too");

@@ -65,7 +65,6 @@ tk_find_unwatched_subjects(void)
 {
 	const TkDefinition *d = tk_pipeline->definition;
 	const TkPipelineOptions *options = tk_pipeline->options;
-	TkTopicName of_transactions;
 	HTAB	   *seen;
 	ListCell   *lc;
 
@@ -80,8 +79,8 @@ tk_find_unwatched_subjects(void)
 		if (!table->entry->outbox)
 			consider_topic(seen, tk_topic_of_table(d, table->relid, table->entry));
 	}
-	if (options->transaction_metadata && tk_name_transaction_topic(&d->routing.naming, &of_transactions) == NULL)
-		consider_topic(seen, of_transactions.topic);
+	foreach(lc, tk_list_event_topics(options, &d->routing.naming))
+		consider_topic(seen, lfirst(lc));
 	tk_transaction_commit();
 	MemoryContextSwitchTo(tk_pipeline->context);
 

@@ -26,6 +26,7 @@
 #include "decode/wal_source.h"
 #include "decode/wanted_rows.h"
 #include "emit/encoding.h"
+#include "emit/logical_message.h"
 #include "emit/message.h"
 #include "emit/schemas.h"
 #include "emit/skips.h"
@@ -740,6 +741,7 @@ tk_begin_stream(uint64_t start)
 	tk_begin_schema_watch();
 	tk_find_unwatched_subjects();
 	tk_emit_init();
+	tk_logical_messages_init();
 	tk_follow_table_edits();
 	tk_ensure_table_topics();
 }

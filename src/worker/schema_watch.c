@@ -101,15 +101,10 @@ find_topic_of_table(HTAB *topics, const TkSentTable *table)
 	return find_topic(topics, tk_topic_of_table(table->d, table->relid, table->entry));
 }
 
-static Topic *
-find_transaction_topic(HTAB *topics)
+static List *
+list_event_topics(void)
 {
-	TkTopicName name;
-
-	if (!tk_pipeline->options->transaction_metadata ||
-		tk_name_transaction_topic(&tk_pipeline->definition->routing.naming, &name) != NULL)
-		return NULL;
-	return find_topic(topics, name.topic);
+	return tk_list_event_topics(tk_pipeline->options, &tk_pipeline->definition->routing.naming);
 }
 
 /*
@@ -119,11 +114,15 @@ find_transaction_topic(HTAB *topics)
 static void
 forget_former_topics(HTAB *topics, const List *schemas)
 {
-	Topic	   *topic = find_transaction_topic(topics);
+	Topic	   *topic;
 	const ListCell *lc;
 
-	if (topic != NULL)
-		topic->is_sent = true;
+	foreach(lc, list_event_topics())
+	{
+		topic = find_topic(topics, lfirst(lc));
+		if (topic != NULL)
+			topic->is_sent = true;
+	}
 	foreach(lc, list_sent_tables())
 	{
 		topic = find_topic_of_table(topics, (const TkSentTable *) lfirst(lc));
@@ -325,7 +324,7 @@ warn_of_table(const TkSentTable *table, const Topic *topic)
 
 /* Nothing can send these records again, and they belong to no table. */
 static void
-warn_of_transactions(const Topic *topic)
+warn_of_events(const Topic *topic)
 {
 	TkWarning	warning = {.kind = TK_WARNING_METADATA_LOST,.reason = describe_loss(topic)};
 
@@ -337,7 +336,6 @@ static void
 warn_of_outdated_ids(void)
 {
 	HTAB	   *topics = collect_topics(audited);
-	const Topic *of_transactions = find_transaction_topic(topics);
 	ListCell   *lc;
 
 	for (int i = 0; i < audit.n; i++)
@@ -357,8 +355,13 @@ warn_of_outdated_ids(void)
 		if (topic != NULL)
 			warn_of_table((const TkSentTable *) lfirst(lc), topic);
 	}
-	if (of_transactions != NULL && (of_transactions->lost[false] != NULL || of_transactions->lost[true] != NULL))
-		warn_of_transactions(of_transactions);
+	foreach(lc, list_event_topics())
+	{
+		const Topic *topic = find_topic(topics, lfirst(lc));
+
+		if (topic != NULL && (topic->lost[false] != NULL || topic->lost[true] != NULL))
+			warn_of_events(topic);
+	}
 }
 
 static void

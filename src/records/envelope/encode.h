@@ -178,6 +178,13 @@ extern void tk_encode_transaction(const TkEncodeOptions *options, const TkRecord
 extern bool tk_transaction_schemas(const TkEncodeOptions *options, TkRecordSchemas *schemas);
 
 /*
+ * Writes a logical message, and counts it as one event and one record.  "change" inserts it into a relation with
+ * is_message, whose plan tk_encoder_debezium has made.
+ */
+extern void tk_encode_message(const TkEncodeOptions *options, TkTransaction *transaction, const TkChange *change,
+							  TkBuffer *out, TkRecord *record);
+
+/*
  * Appends a change's key in JSON, whatever the format of its records is.  If the key
  * has changed, this is the new one.  Null: the change has no key.
  */

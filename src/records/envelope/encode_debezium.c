@@ -23,7 +23,8 @@ debezium_plan(const TkEncodeOptions *options, const TkRelation *relation)
 
 	if (plan == NULL)
 		return NULL;
-	tk_row_plan_init(&plan->row, options, relation, style, false, tk_build_event_schema);
+	tk_row_plan_init(&plan->row, options, relation, style, false,
+					 relation->is_message ? tk_build_message_schema : tk_build_event_schema);
 	plan->row.writer->plan_event(plan, options, relation);
 	return tk_row_plan_done(plan);
 }
@@ -137,6 +138,24 @@ debezium_encode(const TkEncodeOptions *options, const void *plan, TkTransaction 
 	if (op == 'd' && tk_needs_tombstone(options, key))
 		add_record(options, transaction, change, op, key, TK_NULL_SPAN, TK_NULL_SPAN, out, &records[n++]);
 	return n;
+}
+
+/* Debezium gives messages no headers __debezium.context.*. */
+void
+tk_encode_message(const TkEncodeOptions *options, TkTransaction *transaction, const TkChange *change, TkBuffer *out,
+				  TkRecord *record)
+{
+	const TkEventPlan *plan = change->relation->plan;
+	TkEvent		event = {.transaction = transaction,.change = change,.numbered = options->transaction_metadata};
+	TkSpan		key = tk_append_new_key(&plan->row, change, out);
+	size_t		start = tk_begin_value(&plan->row, out);
+
+	tk_count_event(transaction, change->relation);
+	transaction->sequence++;
+	plan->row.writer->message(plan, &event, out);
+	tk_record_init(record, key, tk_end_value(&plan->row, out, start));
+	if (options->metadata_headers)
+		tk_record_add_metadata(record, 'm', options, transaction, out);
 }
 
 bool

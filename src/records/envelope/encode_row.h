@@ -131,6 +131,9 @@ typedef struct TkWriter
 	/* Appends an event.  Returns the number of unknown values, as tk_append_new_row() does. */
 	int			(*event) (const TkEventPlan *plan, const TkEvent *event, TkBuffer *out);
 
+	/* Appends an event whose new row is a logical message. */
+	void		(*message) (const TkEventPlan *plan, const TkEvent *event, TkBuffer *out);
+
 	/* Append the key and the value of the transaction metadata: see tk_encode_transaction(). */
 	void		(*transaction_key) (const TkTransaction *transaction, TkBuffer *out);
 	void		(*transaction) (const TkTransaction *transaction, bool end, TkRelation *const *collections,
@@ -279,6 +282,9 @@ extern void tk_count_event(TkTransaction *transaction, TkRelation *relation);
 extern void tk_build_key_schema(TkRowPlan *plan, const TkRelation *relation);
 extern void tk_build_plain_schema(TkRowPlan *plan, const TkRelation *relation);
 extern void tk_build_event_schema(TkRowPlan *plan, const TkRelation *relation);
+
+/* The same for the values of logical messages */
+extern void tk_build_message_schema(TkRowPlan *plan, const TkRelation *relation);
 
 /* For other envelopes: returns the schema of "before" or "after", without a field's name; and sets that of values. */
 extern TkSchema tk_build_row_schema(TkRowPlan *plan, const TkRelation *relation, bool before);

@@ -295,6 +295,18 @@ append_source(const TkEventPlan *plan, TkTransaction *transaction, const TkChang
 	append_optional_long(out, (int64_t) transaction->origin_lsn);
 }
 
+static inline void
+append_block(const TkEvent *event, TkBuffer *out)
+{
+	tk_buffer_char(out, event->numbered ? TK_AVRO_VALUE : TK_AVRO_NULL);
+	if (event->numbered)
+	{
+		append_transaction_id(event->transaction, out);
+		tk_avro_long(out, (int64_t) event->transaction->total_order);
+		tk_avro_long(out, (int64_t) event->change->relation->order);
+	}
+}
+
 static int
 avro_event(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
 {
@@ -309,18 +321,21 @@ avro_event(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
 		unknown = tk_append_new_row(&plan->row, event->change, out);
 
 	append_source(plan, transaction, event->change, out);
-
-	tk_buffer_char(out, event->numbered ? TK_AVRO_VALUE : TK_AVRO_NULL);
-	if (event->numbered)
-	{
-		append_transaction_id(transaction, out);
-		tk_avro_long(out, (int64_t) transaction->total_order);
-		tk_avro_long(out, (int64_t) event->change->relation->order);
-	}
+	append_block(event, out);
 	tk_avro_bytes(out, (const unsigned char *) &event->op, 1);
 	append_optional_long(out, tk_to_ms(transaction->processing_us));
 	append_us_and_ns(out, transaction->processing_us);
 	return unknown;
+}
+
+static void
+avro_message(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
+{
+	append_constant(out, "m");
+	append_optional_long(out, tk_to_ms(event->transaction->processing_us));
+	append_source(plan, event->transaction, event->change, out);
+	append_block(event, out);
+	(void) tk_append_new_row(&plan->row, event->change, out);
 }
 
 /*
@@ -376,6 +391,7 @@ const TkWriter tk_avro_writer = {
 	.value = avro_value,
 	.end_row = avro_end_row,
 	.event = avro_event,
+	.message = avro_message,
 	.transaction_key = append_transaction_id,
 	.transaction = avro_transaction
 };

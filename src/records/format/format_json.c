@@ -200,16 +200,17 @@ write_block(char *w, TkTransaction *transaction, const TkRelation *relation)
 /* Room for what follows the rows of an event, apart from the plan's pieces: 14 numbers, and less than 200 other bytes */
 #define EVENT_ROOM	(14 * TK_DIGITS_ROOM + 200 + TK_PIECE_ROOM)
 
-/* Appends all fields that follow the rows. */
-static void
-append_after_rows(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
+/* Writes the fields "source" and "transaction".  Returns their end, with room for the other fields; or NULL. */
+static inline __attribute__((always_inline))
+char *
+write_source_and_block(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
 {
 	TkTransaction *transaction = event->transaction;
 	size_t		pieces = plan->to_transaction.at + plan->to_transaction.len - plan->to_ts_ms.at;
 	char	   *w = tk_buffer_room(out, pieces + EVENT_ROOM);
 
 	if (w == NULL)
-		return;
+		return NULL;
 	w = write_source(w, plan, transaction, event->change);
 	if (transaction->origin == NULL)
 		w = tk_write_piece(w, &plan->row, plan->to_transaction);
@@ -218,9 +219,20 @@ append_after_rows(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
 		tk_buffer_end_at(out, w);
 		append_origin(plan, transaction, out);
 		if ((w = tk_buffer_room(out, EVENT_ROOM)) == NULL)
-			return;
+			return NULL;
 	}
-	w = event->numbered ? write_block(w, transaction, event->change->relation) : write_literal(w, "null");
+	return event->numbered ? write_block(w, transaction, event->change->relation) : write_literal(w, "null");
+}
+
+/* Appends all fields that follow the rows. */
+static void
+append_after_rows(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
+{
+	TkTransaction *transaction = event->transaction;
+	char	   *w = write_source_and_block(plan, event, out);
+
+	if (w == NULL)
+		return;
 	w = write_literal(w, ",\"op\":\"");
 	*w++ = event->op;
 	w = write_literal(w, "\",\"ts_ms\":");
@@ -248,6 +260,20 @@ json_event(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
 		append_literal(out, "null");
 	append_after_rows(plan, event, out);
 	return unknown;
+}
+
+static void
+json_message(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
+{
+	char	   *w;
+
+	append_literal(out, "{\"op\":\"m\",\"ts_ms\":");
+	tk_decimal(out, tk_to_ms(event->transaction->processing_us));
+	if ((w = write_source_and_block(plan, event, out)) == NULL)
+		return;
+	tk_buffer_end_at(out, write_literal(w, ",\"message\":"));
+	(void) tk_append_new_row(&plan->row, event->change, out);
+	tk_buffer_char(out, '}');
 }
 
 /* Appends "id":"xid:lsn". */
@@ -327,6 +353,7 @@ const TkWriter tk_json_writer = {
 	.value = json_value,
 	.end_row = json_end_row,
 	.event = json_event,
+	.message = json_message,
 	.transaction_key = json_transaction_key,
 	.transaction = json_transaction
 };
@@ -359,6 +386,7 @@ const TkWriter tk_json_schema_writer = {
 	.value = json_schema_value,
 	.end_row = json_end_row,
 	.event = json_event,
+	.message = json_message,
 	.transaction_key = json_transaction_key,
 	.transaction = json_transaction
 };

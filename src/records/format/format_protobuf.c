@@ -278,6 +278,24 @@ append_source(const TkEventPlan *plan, TkTransaction *transaction, const TkChang
 	tk_protobuf_number(out, 16, (int64_t) transaction->origin_lsn);
 }
 
+/* Changes and messages have the same numbers for these two fields. */
+static inline void
+append_source_and_block(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
+{
+	TkProtobufPart part = tk_protobuf_begin(out, 3, 200);
+
+	append_source(plan, event->transaction, event->change, out);
+	tk_protobuf_end(out, part);
+	if (event->numbered)
+	{
+		part = tk_protobuf_begin(out, 4, 20);
+		append_transaction_id(event->transaction, out);
+		tk_protobuf_number(out, 2, (int64_t) event->transaction->total_order);
+		tk_protobuf_number(out, 3, (int64_t) event->change->relation->order);
+		tk_protobuf_end(out, part);
+	}
+}
+
 static int
 protobuf_event(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
 {
@@ -296,22 +314,25 @@ protobuf_event(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
 		unknown = tk_append_new_row(&plan->row, event->change, out);
 		tk_protobuf_end(out, part);
 	}
-	part = tk_protobuf_begin(out, 3, 200);
-	append_source(plan, event->transaction, event->change, out);
-	tk_protobuf_end(out, part);
-	if (event->numbered)
-	{
-		part = tk_protobuf_begin(out, 4, 20);
-		append_transaction_id(event->transaction, out);
-		tk_protobuf_number(out, 2, (int64_t) event->transaction->total_order);
-		tk_protobuf_number(out, 3, (int64_t) event->change->relation->order);
-		tk_protobuf_end(out, part);
-	}
+	append_source_and_block(plan, event, out);
 	tk_protobuf_string(out, 5, &event->op, 1);
 	tk_protobuf_number(out, 6, tk_to_ms(event->transaction->processing_us));
 	tk_protobuf_number(out, 7, event->transaction->processing_us);
 	tk_protobuf_number(out, 8, tk_to_ns(event->transaction->processing_us));
 	return unknown;
+}
+
+static void
+protobuf_message(const TkEventPlan *plan, const TkEvent *event, TkBuffer *out)
+{
+	TkProtobufPart part;
+
+	append_string(out, 1, "m");
+	tk_protobuf_number(out, 2, tk_to_ms(event->transaction->processing_us));
+	append_source_and_block(plan, event, out);
+	part = tk_protobuf_begin(out, 5, 200);
+	(void) tk_append_new_row(&plan->row, event->change, out);
+	tk_protobuf_end(out, part);
 }
 
 /*
@@ -356,6 +377,7 @@ protobuf_transaction(const TkTransaction *transaction, bool end, TkRelation *con
 	.value = protobuf_value, \
 	.end_row = protobuf_end_row, \
 	.event = protobuf_event, \
+	.message = protobuf_message, \
 	.transaction_key = append_transaction_id, \
 	.transaction = protobuf_transaction
 

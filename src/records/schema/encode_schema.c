@@ -22,6 +22,8 @@
 #define OPTIONAL(t, n)	{.type = TK_SCHEMA_##t,.field = (n),.optional = true}
 #define NAMED(t, n)		{.type = TK_SCHEMA_##t,.name = (n),.version = 1}
 
+#define MESSAGE_NAME "io.debezium.connector.postgresql.Message"
+
 /*
  * Constant schemas of types
  */
@@ -523,6 +525,11 @@ columns_schema(TkRowPlan *plan, const TkRelation *relation, Part part)
 	int			i;
 
 	schema.name = tk_schema_join(&plan->pool, topic, part == PART_KEY ? ".Key" : ".Value");
+	if (relation->is_message)
+	{
+		schema.name = part == PART_KEY ? MESSAGE_NAME "Key" : MESSAGE_NAME;
+		schema.version = 1;
+	}
 	for (i = 0; i < n && fields != NULL && names != NULL; i++)
 	{
 		int			number = part == PART_KEY ? relation->keys[i] : i;
@@ -668,6 +675,26 @@ tk_build_event_schema(TkRowPlan *plan, const TkRelation *relation)
 	schema.nchildren = 2 + sizeof(event_fields) / sizeof(TkSchema);
 	tk_set_value_schema(plan, relation, schema);
 	plan->row_schema = &plan->value_schema.children[1];
+}
+
+void
+tk_build_message_schema(TkRowPlan *plan, const TkRelation *relation)
+{
+	static const char *const shared[] = {"op", "ts_ms", "source", "transaction"};
+	int			n = sizeof(shared) / sizeof(shared[0]);
+	TkSchema   *fields = tk_schema_alloc(&plan->pool, sizeof(TkSchema) * (size_t) (n + 1));
+	TkSchema	schema = NAMED(STRUCT, MESSAGE_NAME "Value");
+
+	if (fields == NULL)
+		return;
+	for (int i = 0; i < n; i++)
+		fields[i] = *tk_find_event_schema(shared[i]);
+	fields[n] = columns_schema(plan, relation, PART_AFTER);
+	fields[n].field = "message";
+	schema.children = fields;
+	schema.nchildren = n + 1;
+	plan->value_schema = schema;
+	plan->row_schema = &fields[n];
 }
 
 /*

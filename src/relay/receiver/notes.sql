@@ -30,11 +30,8 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 		route, scalars, schema_names, schemas, snapshot_metadata, source_name, subject_strategy, times, toast,
 		tombstones, topic_prefix, transaction_metadata, unknown_types}'::text[]), 1
 	UNION ALL
-	SELECT unnest('{changed_header, unchanged_header}'::text[]), 2
-	UNION ALL
-	SELECT unnest(
-		'{children, partitions, skip_unchanged, table_rules, topic_delimiter, topic_rules,
-		watermark_interval}'::text[]), 2
+	SELECT unnest('{changed_header, children, messages, partitions, skip_unchanged, table_rules, topic_delimiter,
+		topic_rules, unchanged_header, watermark_interval}'::text[]), 2
 $$;
 COMMENT ON FUNCTION kafka.relay_list_shared_options() IS 'internal: the options that a successor must have too';
 

@@ -23,6 +23,7 @@
 #include "relay/tap/backlog.h"
 #include "relay/tap/change.h"
 #include "relay/tap/direct.h"
+#include "relay/tap/emitted.h"
 #include "relay/tap/fit.h"
 #include "relay/tap/history.h"
 #include "relay/tap/messages.h"
@@ -243,6 +244,12 @@ pass_message(TkStreamMessage message)
 		return pass_begin(message, &body);
 	if (kind == LOGICAL_REP_MSG_RELATION)
 		return pass_relation(&body);
+	if (kind == LOGICAL_REP_MSG_MESSAGE)
+	{
+		if (!is_skipped || !in_remote_transaction)
+			tk_pass_emitted_message(&body);
+		return TK_APPLY_NOT;
+	}
 	if (kind == LOGICAL_REP_MSG_COMMIT)
 		note_commit();
 	else if (kind == LOGICAL_REP_MSG_TRUNCATE)
@@ -276,6 +283,7 @@ tk_receive_message(WalReceiverConn *conn, char **buffer, pgsocket *socket)
 	message = held.len > 0 ? held : tk_read_stream(conn, socket);
 	if (message.len == 0)
 		tk_bear_silence();
+	tk_follow_message_options();
 	applying = pass_message(message);
 	MemoryContextSwitchTo(caller);
 	MemoryContextReset(context);

@@ -17,6 +17,7 @@
 #include "relay/entry.h"
 #include "relay/settings.h"
 #include "relay/source.h"
+#include "relay/tap/emitted.h"
 #include "relay/tap/history.h"
 #include "relay/tap/reports.h"
 #include "relay/tap/start.h"
@@ -176,6 +177,34 @@ choose_options(const WalRcvStreamOptions *options)
 	return chosen;
 }
 
+/*
+ * libpqwalreceiver can't ask for logical messages, but it runs any command.  The error is the one that it would raise.
+ * The walsender's grammar has no E'' strings, and doubles only quotes.
+ */
+static bool
+start_with_messages(WalReceiverConn *conn, const WalRcvStreamOptions *options)
+{
+	StringInfo	command = makeStringInfo();
+	WalRcvExecResult *result;
+	ListCell   *lc;
+
+	appendStringInfo(command, "START_REPLICATION SLOT \"%s\" LOGICAL " TK_LSN " (proto_version '%u', messages 'true', "
+					 "publication_names '", options->slotname, LSN_FORMAT_ARGS(options->startpoint),
+					 options->proto.logical.proto_version);
+	foreach(lc, options->proto.logical.publication_names)
+	{
+		for (const char *c = quote_identifier(strVal(lfirst(lc))); *c != '\0'; c++)
+			appendStringInfo(command, *c == '\'' ? "'%c" : "%c", *c);
+		appendStringInfoString(command, lnext(options->proto.logical.publication_names, lc) != NULL ? "," : "')");
+	}
+	result = walrcv_exec(conn, command->data, 0, NULL);
+	if (result->status == WALRCV_ERROR)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROTOCOL_VIOLATION),
+				 errmsg("could not start WAL streaming: %s", result->err)));
+	return result->status == WALRCV_OK_COPY_BOTH;
+}
+
 bool
 tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *options)
 {
@@ -204,7 +233,8 @@ tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *options)
 				(errmsg("relay \"%s\" could not make its slot a failover slot: %s", tk_tapped_relay->name,
 						error->message)));
 	tk_prove_history(conn);
-	has_begun = (tk_receiver->walrcv_startstreaming) (conn, &chosen);
+	has_begun = tk_wants_emitted_messages() ? start_with_messages(conn, &chosen) :
+		(tk_receiver->walrcv_startstreaming) (conn, &chosen);
 	disable_timeout(STATEMENT_TIMEOUT, false);
 	tk_adopt_history();
 	CommitTransactionCommand();

@@ -9,6 +9,8 @@
 
 #include <limits.h>
 
+#include "miscadmin.h"
+
 #include "server/catalog/relay_copies.h"
 #include "server/options/option_reader.h"
 #include "server/options/options.h"
@@ -132,6 +134,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"include", OPTION_LIST, PIPELINE(include), PATTERNS},
 	{"exclude", OPTION_LIST, PIPELINE(exclude), PATTERNS},
 	{"expect", OPTION_LIST, PIPELINE(expect), PATTERNS},
+	{"messages", OPTION_LIST, PIPELINE(messages), EXPECTED("a list of regular expressions for prefixes")},
 	{"column_rules", OPTION_COLUMN_RULES, PIPELINE(column_rules),.members = rule_specs},
 	{"table_rules", OPTION_TABLE_RULES, PIPELINE(table_rules),.members = table_rule_specs},
 	{"hosts", OPTION_LIST, PIPELINE(hosts), EXPECTED("a list of the names of hosts")},
@@ -292,6 +295,12 @@ tk_check_pipeline_options(Jsonb *options, const char *what)
 	tk_check_patterns(alone.include, "include", what);
 	tk_check_patterns(alone.exclude, "exclude", what);
 	tk_check_patterns(alone.expect, "expect", what);
+	if (alone.messages != NIL && !superuser())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("must be superuser to set option \"messages\" of %s", what),
+				 errdetail("The pipeline would send the messages of all roles, and no mask applies to them.")));
+	tk_check_patterns(alone.messages, "messages", what);
 	foreach(lc, alone.column_rules)
 		tk_check_patterns(list_make1(((TkColumnRule *) lfirst(lc))->pattern), "column_rules", what);
 	foreach(lc, alone.table_rules)
@@ -308,6 +317,19 @@ tk_check_pipeline_options(Jsonb *options, const char *what)
 		tk_refuse_on_relay("origin", what, "All changes of a relay are replicated ones, so none would be sent.");
 	if (alone.generated_columns)
 		tk_refuse_on_relay("generated_columns", what, "The source doesn't replicate them, so the copies lack them.");
+}
+
+List *
+tk_list_event_topics(const TkPipelineOptions *options, const TkNaming *naming)
+{
+	List	   *topics = NIL;
+	TkTopicName name;
+
+	if (options->transaction_metadata && tk_name_transaction_topic(naming, &name) == NULL)
+		topics = lappend(topics, pstrdup(name.topic));
+	if (options->messages != NIL && tk_name_message_topic(naming, &name) == NULL)
+		topics = lappend(topics, pstrdup(name.topic));
+	return topics;
 }
 
 JsonbValue *

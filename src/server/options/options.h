@@ -133,6 +133,7 @@ typedef struct TkPipelineOptions
 	List	   *include;		/* of char *: patterns for tables; NIL: not set */
 	List	   *exclude;
 	List	   *expect;			/* … for those that give a warning if they are not sent */
+	List	   *messages;		/* of char *: patterns for the prefixes of logical messages; NIL: none is sent */
 	List	   *column_rules;	/* of TkColumnRule */
 	List	   *table_rules;	/* of TkTableRule */
 	List	   *hosts;			/* of char *: the servers on which it may run; NIL: all */
@@ -184,6 +185,16 @@ typedef struct TkTableOptions
 extern TkPipelineOptions *tk_parse_pipeline_options(Jsonb *options, const char *what);
 extern void tk_check_pipeline_options(Jsonb *options, const char *what);
 extern TkTableOptions *tk_parse_table_options(Jsonb *options, const char *what);
+
+/* Does the pipeline have a topic for dead letters? */
+static inline bool
+tk_has_dead_letters(const TkPipelineOptions *options)
+{
+	return options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER || options->messages != NIL;
+}
+
+/* Returns the topics (char *) of the options transaction_metadata and messages, whose records have schemas too. */
+extern List *tk_list_event_topics(const TkPipelineOptions *options, const TkNaming *naming);
 
 /* Returns only the options include and exclude of a pipeline, which were checked before. */
 extern TkPatterns tk_parse_patterns(Jsonb *options);

@@ -24,20 +24,23 @@ text *
 tk_join_patterns(const List *patterns)
 {
 	StringInfoData joined;
+	text	   *result;
 	const ListCell *lc;
 
 	initStringInfo(&joined);
 	foreach(lc, patterns)
 		appendStringInfo(&joined, "%s%s", joined.len == 0 ? "^(?:" : "|", (const char *) lfirst(lc));
 	appendStringInfoString(&joined, ")$");
-	return cstring_to_text_with_len(joined.data, joined.len);
+	result = cstring_to_text_with_len(joined.data, joined.len);
+	pfree(joined.data);
+	return result;
 }
 
-static bool
-execute(text * expression, char *name)
+bool
+tk_text_matches(text * expression, const char *name)
 {
-	return RE_compile_and_execute(expression, name, (int) strlen(name), REG_ADVANCED | REG_ICASE, C_COLLATION_OID, 0,
-								  NULL);
+	return RE_compile_and_execute(expression, unconstify(char *, name), (int) strlen(name), REG_ADVANCED | REG_ICASE,
+								  C_COLLATION_OID, 0, NULL);
 }
 
 bool
@@ -119,11 +122,11 @@ tk_check_patterns(const List *patterns, const char *option, const char *what)
 					 errmsg("a pattern for tables can't have back references")));
 
 		/* Alone it shows whether its parentheses are balanced, and joined whether it can stand in a group. */
-		(void) execute(cstring_to_text(pattern), nothing);
-		(void) execute(tk_join_patterns(list_make1(pattern)), nothing);
+		(void) tk_text_matches(cstring_to_text(pattern), nothing);
+		(void) tk_text_matches(tk_join_patterns(list_make1(pattern)), nothing);
 	}
 	place.description = psprintf("option \"%s\" of %s", option, what);
-	(void) execute(tk_join_patterns(patterns), nothing);
+	(void) tk_text_matches(tk_join_patterns(patterns), nothing);
 	error_context_stack = callback.previous;
 }
 
@@ -135,7 +138,7 @@ name_matches(text * expression, const char *schema, const char *table)
 	if (expression == NULL)
 		return false;
 	snprintf(name, sizeof(name), "%s.%s", schema, table);
-	return execute(expression, name);
+	return tk_text_matches(expression, name);
 }
 
 bool
@@ -228,7 +231,7 @@ tk_rule_matches(const TkColumnRule *rule, const char *table, const char *column)
 	bool		matches;
 
 	snprintf(name, sizeof(name), "%s.%s", table, column);
-	matches = execute(expression, name);
+	matches = tk_text_matches(expression, name);
 	pfree(expression);
 	pfree(anchored);
 	return matches;

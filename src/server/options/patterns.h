@@ -39,6 +39,9 @@ typedef struct TkTableRule
 /* Returns one expression that matches what any of these (char *) does. */
 extern text * tk_join_patterns(const List *patterns);
 
+/* Does such an expression match the text?  This needs no transaction. */
+extern bool tk_text_matches(text * expression, const char *name);
+
 extern bool tk_has_back_reference(const char *pattern);
 
 /* Raises an error if one of them is invalid.  option, what: for the message. */

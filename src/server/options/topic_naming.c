@@ -166,6 +166,15 @@ tk_name_transaction_topic(const TkNaming *naming, TkTopicName *name)
 	return tk_apply_topic_rules(naming->rules, name);
 }
 
+/* Debezium ignores topic.delimiter for this topic. */
+const char *
+tk_name_message_topic(const TkNaming *naming, TkTopicName *name)
+{
+	memset(name, 0, sizeof(TkTopicName));
+	snprintf(name->topic, sizeof(name->topic), "%s.message", naming->prefix);
+	return tk_apply_topic_rules(naming->rules, name);
+}
+
 char *
 tk_own_topic(const TkNaming *naming, const char *suffix)
 {

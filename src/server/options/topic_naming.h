@@ -53,8 +53,9 @@ typedef struct TkTopicName
 extern const char *tk_name_table_topic(const TkNaming *naming, const char *schema, const char *table,
 									   const char *given, TkTopicName *name);
 
-/* The same for the topic of the option transaction_metadata. */
+/* The same for the topics of the options transaction_metadata and messages. */
 extern const char *tk_name_transaction_topic(const TkNaming *naming, TkTopicName *name);
+extern const char *tk_name_message_topic(const TkNaming *naming, TkTopicName *name);
 
 /* Applies rules to a name that has a legal topic.  Returns NULL, or why the result is none. */
 extern const char *tk_apply_topic_rules(const List *rules, TkTopicName *name);

@@ -5,12 +5,13 @@
  * Every role may write logical messages of up to 1 GB, in any database, and up to
  * version 15 PostgreSQL can't read the largest that it writes.  Decoding would keep
  * each message until its transaction ends.  So it gets only those of produce() and of
- * a relay, and other large ones are not even read.
+ * a relay, and other large ones are not even read, unless the option "messages" may send them.
  */
 #include "postgres.h"
 
 #include "access/xlog_internal.h"
 #include "access/xlogutils.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "replication/message.h"
 #include "utils/memutils.h"
@@ -25,6 +26,9 @@
 
 /* The headers of records of this size are read first. */
 #define LARGE_RECORD (64 * 1024)
+
+static Size (*get_wanted_size) (void) = NULL;
+static TkNoteUnread note_unread = NULL;
 
 static uint32
 page_header_size(XLogRecPtr page)
@@ -151,6 +155,24 @@ assign_subtransaction(ReorderBuffer * reorder, TransactionId top, TransactionId 
 		ReorderBufferAssignChild(reorder, top, xid, at);
 }
 
+void
+tk_want_large_messages(Size (*limit) (void), TkNoteUnread note)
+{
+	get_wanted_size = limit;
+	note_unread = note;
+}
+
+/* Only the fields and TK_KEPT_PREFIX_MAX bytes of the message are known.  There is room for a NUL after these. */
+static TkLogicalMessage
+describe_unread(xl_logical_message * message)
+{
+	TkLogicalMessage unread = {.transactional = message->transactional,.prefix = message->message};
+
+	unread.oversize = (uint32) (message->prefix_size - 1 + message->message_size);
+	message->message[pg_mbcliplen(message->message, TK_KEPT_PREFIX_MAX, TK_KEPT_PREFIX_MAX)] = '\0';
+	return unread;
+}
+
 TkWalResult
 tk_skip_large_messages(XLogReaderState *reader, ReorderBuffer * reorder, XLogRecPtr limit)
 {
@@ -162,13 +184,15 @@ tk_skip_large_messages(XLogReaderState *reader, ReorderBuffer * reorder, XLogRec
 		XLogRecord	header;
 		RepOriginId origin = 0;
 		TransactionId top = InvalidTransactionId;
-		char		bytes[SizeOfXLogRecord + 16 + SizeOfLogicalMessage + sizeof(TK_MESSAGE_PREFIX)];
+		char		bytes[SizeOfXLogRecord + 16 + SizeOfLogicalMessage + TK_KEPT_PREFIX_MAX + 1];
 		const char *data = bytes + SizeOfXLogRecord;
 		union
 		{
 			xl_logical_message fields;
-			char		bytes[SizeOfLogicalMessage + sizeof(TK_MESSAGE_PREFIX)];
+			char		bytes[SizeOfLogicalMessage + TK_KEPT_PREFIX_MAX + 1];
 		}			message;
+		TkLogicalMessage unread;
+		bool		is_wanted;
 
 		if (at >= limit)
 			return TK_WAL_DRY;
@@ -198,6 +222,10 @@ tk_skip_large_messages(XLogReaderState *reader, ReorderBuffer * reorder, XLogRec
 		if ((is_ours(&message.fields) && message.fields.message_size <= TK_PRODUCED_MAX) ||
 			(origin == TK_PASSED_ORIGIN && message.fields.dbId == MyDatabaseId))
 			return TK_WAL_RECORD;
+		unread = describe_unread(&message.fields);
+		is_wanted = reorder != NULL && note_unread != NULL && message.fields.dbId == MyDatabaseId;
+		if (is_wanted && unread.oversize <= get_wanted_size())
+			return TK_WAL_RECORD;
 
 		end = find_end(reader, at, len);
 		if (XLogRecPtrIsInvalid(end) || end >= limit)
@@ -205,6 +233,8 @@ tk_skip_large_messages(XLogReaderState *reader, ReorderBuffer * reorder, XLogRec
 		XLogBeginRead(reader, tk_wal_next_record(end));
 		if (reorder != NULL)
 			assign_subtransaction(reorder, top, header.xl_xid, at);
+		if (is_wanted)
+			note_unread(reorder, &unread, header.xl_xid, at, end);
 		if (is_ours(&message.fields))
 			return TK_WAL_FORGERY;
 	}

@@ -10,6 +10,8 @@
 #include "access/xlogreader.h"
 #include "replication/reorderbuffer.h"
 
+#include "server/logical_messages.h"
+
 typedef enum TkWalResult
 {
 	TK_WAL_RECORD,
@@ -31,6 +33,14 @@ extern XLogRecPtr tk_wal_next_record(XLogRecPtr end);
  * TK_WAL_RECORD if the next record is to be read.  "reorder" is NULL if the reader only looks ahead.
  */
 extern TkWalResult tk_skip_large_messages(XLogReaderState *reader, ReorderBuffer * reorder, XLogRecPtr limit);
+
+/*
+ * From now on decoding reads this database's messages up to limit() bytes.  In place of a larger one, "note" gets its
+ * size, the beginning of its prefix, and where its record lies.
+ */
+typedef void (*TkNoteUnread) (ReorderBuffer * reorder, const TkLogicalMessage *message, TransactionId xid,
+							  XLogRecPtr start, XLogRecPtr end);
+extern void tk_want_large_messages(Size (*limit) (void), TkNoteUnread note);
 
 /* Returns false to end the reading. */
 typedef bool (*TkVisitRecord) (XLogReaderState *record, void *arg);

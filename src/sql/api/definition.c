@@ -22,6 +22,7 @@
 #include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
@@ -495,6 +496,14 @@ tk_complete_new_options(Jsonb *options, const char *pipeline)
 	return note_snapshot(tk_merge_options(tk_no_options(), options), pipeline);
 }
 
+/* A relay must ask its source for messages before it applies a later transaction (relay/tap/emitted.c). */
+static void
+announce_messages(Jsonb *options)
+{
+	if (tk_has_option(options, "messages"))
+		CacheInvalidateRelcacheByRelid(tk_own_table("pipeline"));
+}
+
 /* The caller of a pipeline that starts later would not learn that it can't. */
 static void
 check_may_start_later(const TkStartPoint *start, const char *name)
@@ -616,6 +625,7 @@ create_pipeline(FunctionCallInfo fcinfo)
 		publication_oid = tk_check_publication(name, publication, !PG_ARGISNULL(2));
 	}
 	tk_check_version_of_options(raw_options);
+	announce_messages(raw_options);
 	tk_check_patterns_have_tables(options, publication != NULL || !PG_ARGISNULL(2), name);
 	if (!PG_ARGISNULL(2))
 		tables = tk_list_given_tables(name, PG_GETARG_ARRAYTYPE_P(2));
@@ -945,6 +955,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	/* Check the names in the change itself, because null for an unknown option is a mistake too. */
 	tk_check_pipeline_options(change, what);
 	tk_check_version_of_options(change);
+	announce_messages(change);
 	tk_warn_of_refused_options(tk_owned_definition(name), change);
 	d = lock_with_affected_tables(name, change);
 	merged = tk_merge_options(d->raw_options, change);

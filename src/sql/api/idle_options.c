@@ -145,7 +145,7 @@ takes_renames(const TkSentTable *table)
 	return found && sends_changes(table) && table->entry->renames.n == 0;
 }
 
-/* The rules also apply to the topic of transaction_metadata. */
+/* The rules also apply to the topics of transaction_metadata and messages. */
 static bool
 takes_topic_rules(const TkSentTable *table)
 {
@@ -153,7 +153,7 @@ takes_topic_rules(const TkSentTable *table)
 	const TkTopicName *name = tk_names_of_table(table->d, table->relid, table->entry);
 
 	plain.routing.naming.rules = NIL;
-	return table->options->transaction_metadata || name->key_tag.field != NULL ||
+	return table->options->transaction_metadata || table->options->messages != NIL || name->key_tag.field != NULL ||
 		strcmp(name->topic, tk_topic_of_table(&plain, table->relid, table->entry)) != 0;
 }
 

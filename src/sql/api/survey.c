@@ -698,14 +698,13 @@ list_topics(const Survey *s)
 {
 	const TkNaming *naming = &s->plan.d.routing.naming;
 	List	   *topics = NIL;
-	TkTopicName transactions;
 	ListCell   *lc;
 
 	foreach(lc, s->plan.topics)
 		topics = lappend(topics, ((TkPlannedTopic *) lfirst(lc))->name);
-	if (s->options->transaction_metadata && tk_name_transaction_topic(naming, &transactions) == NULL)
-		topics = add_own_topic(topics, transactions.topic);
-	if (s->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER)
+	foreach(lc, tk_list_event_topics(s->options, naming))
+		topics = add_own_topic(topics, lfirst(lc));
+	if (tk_has_dead_letters(s->options))
 		topics = add_own_topic(topics, tk_own_topic(naming, "dead_letter"));
 	if (s->options->snapshot_metadata)
 		topics = add_own_topic(topics, tk_own_topic(naming, "snapshot"));

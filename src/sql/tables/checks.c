@@ -411,9 +411,8 @@ find_own_use(const TkDefinition *d, const TkPipelineOptions *options, const char
 		return "snapshot_metadata";
 	if (options->watermark_interval > 0 && tk_compare_topics(topic, tk_own_topic(&d->routing.naming, "watermark")) == 0)
 		return "watermark_interval";
-	if (options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER &&
-		tk_compare_topics(topic, tk_own_topic(&d->routing.naming, "dead_letter")) == 0)
-		return "undeliverable => dead_letter";
+	if (tk_has_dead_letters(options) && tk_compare_topics(topic, tk_own_topic(&d->routing.naming, "dead_letter")) == 0)
+		return options->messages != NIL ? "the option messages" : "undeliverable => dead_letter";
 	return NULL;
 }
 
@@ -422,12 +421,15 @@ static void
 check_not_reserved(const TkDefinition *d, const TkPipelineOptions *options, const char *table, const char *topic)
 {
 	const char *what = find_own_use(d, options, topic);
-	TkTopicName transactions;
+	TkTopicName name;
 
 	tk_check_not_progress_topic(topic, psprintf("table %s", table));
-	if (options->transaction_metadata && tk_name_transaction_topic(&d->routing.naming, &transactions) == NULL &&
-		tk_compare_topics(topic, transactions.topic) == 0)
+	if (options->transaction_metadata && tk_name_transaction_topic(&d->routing.naming, &name) == NULL &&
+		tk_compare_topics(topic, name.topic) == 0)
 		what = "transaction_metadata";
+	if (options->messages != NIL && tk_name_message_topic(&d->routing.naming, &name) == NULL &&
+		tk_compare_topics(topic, name.topic) == 0)
+		what = "the option messages";
 	if (what != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
@@ -436,20 +438,18 @@ check_not_reserved(const TkDefinition *d, const TkPipelineOptions *options, cons
 				 errhint("Give the table another topic" BY_OPTION)));
 }
 
-void
-tk_check_routing(const TkDefinition *d, const TkPipelineOptions *options)
+/* Checks a topic of the pipeline's own that topic_rules can move.  what: its records; name_topic: how it is named. */
+static void
+check_routed_topic(const TkDefinition *d, const TkPipelineOptions *options, const char *what,
+				   const char *(*name_topic) (const TkNaming *naming, TkTopicName *name))
 {
+	TkNaming	plain = d->routing.naming;
 	TkTopicName name;
-	const char *problem;
+	TkTopicName usual;
+	const char *problem = name_topic(&d->routing.naming, &name);
 
-	if (d->publication != NULL && tk_has_option(d->raw_options, "partitions"))
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("option \"partitions\" of pipeline \"%s\" can't be set", d->name),
-				 errdetail("The option publish_via_partition_root of publication \"%s\" decides.", d->publication)));
-	if (!options->transaction_metadata || d->routing.naming.rules == NIL)
-		return;
-	problem = tk_name_transaction_topic(&d->routing.naming, &name);
+	plain.rules = NIL;
+	(void) name_topic(&plain, &usual);
 	if (problem == NULL && find_own_use(d, options, name.topic) != NULL)
 		problem = psprintf("with %s the pipeline writes to \"%s\"", find_own_use(d, options, name.topic), name.topic);
 	if (problem == NULL && options->progress_topic != NULL &&
@@ -458,10 +458,23 @@ tk_check_routing(const TkDefinition *d, const TkPipelineOptions *options)
 	if (problem != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_NAME),
-				 errmsg("the transaction metadata of pipeline \"%s\" has no topic: %s", d->name, problem),
-				 errhint("The option topic_rules also applies to the topic \"%s\".",
-						 tk_own_topic(&d->routing.naming, "transaction"))));
-	tk_check_not_progress_topic(name.topic, "the transaction metadata");
+				 errmsg("%s of pipeline \"%s\" has no topic: %s", what, d->name, problem),
+				 errhint("The option topic_rules also applies to the topic \"%s\".", usual.topic)));
+	tk_check_not_progress_topic(name.topic, what);
+}
+
+void
+tk_check_routing(const TkDefinition *d, const TkPipelineOptions *options)
+{
+	if (d->publication != NULL && tk_has_option(d->raw_options, "partitions"))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("option \"partitions\" of pipeline \"%s\" can't be set", d->name),
+				 errdetail("The option publish_via_partition_root of publication \"%s\" decides.", d->publication)));
+	if (options->transaction_metadata && d->routing.naming.rules != NIL)
+		check_routed_topic(d, options, "the transaction metadata", tk_name_transaction_topic);
+	if (options->messages != NIL)
+		check_routed_topic(d, options, "a logical message", tk_name_message_topic);
 }
 
 void

@@ -141,6 +141,13 @@ tk_take_start_offset(Jsonb *change, const char *pipeline)
 {
 	JsonbValue *offset = tk_find_option(change, "start_offset");
 
+	if (tk_find_option(change, "messages") != NULL && tk_awaits_offset(tk_owned_definition(pipeline)->pipeline_id))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("option \"messages\" can't be set while pipeline \"%s\" waits for the connector's offset",
+						pipeline),
+				 errdetail("The relay has not kept the messages since the pipeline was created."),
+				 errhint("While the connector runs, drop the pipeline and create it again with this option.")));
 	if (offset != NULL && !tk_has_option(change, "start_slot") &&
 		tk_awaits_offset(tk_owned_definition(pipeline)->pipeline_id))
 		return give_offset(offset, pipeline, change);

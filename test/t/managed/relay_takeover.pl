@@ -71,8 +71,8 @@ unlike(translate('publication.name' => 'wide', 'schema.exclude.list' => 'kafka_r
 	qr/WARNING: |ERROR: /, 'patterns may exclude tables that only the source has');
 like(translate('schema.exclude.list' => 'kafka_rely_.*'), qr/WARNING: .*matches no schema/,
 	'... but a misspelt one gets a warning');
-like(translate() =~ s/\n--\s+/ /gr, qr/to the topic heir\.message\..* to an outbox table at the source/,
-	'the translation says that messages end');
+like(translate() =~ s/\n--\s+/ /gr, qr/to the topic heir\.message\..* adds the option "messages": \["\.\*"\]/,
+	'the translation says how messages go on');
 like(translate('publication.name' => 'none'), qr/A later table is sent only if the relay/,
 	"... and that the relay's patterns limit the connector's");
 like(translate('publication.name' => 'inserts'), qr/skipped.operations: it must name/, '... unpublished operations');
@@ -121,6 +121,8 @@ create_topic('heir.message', { partitions => 1 });
 kcat_write(broker(), 'heir.message', qq({"op":"m"}\n));
 is(query($relay, q(SELECT item, state FROM kafka.check('kafka', 'heir') WHERE item ~ '^messages')),
 	'messages in topic heir.message|warning', "check() finds the connector's messages");
+like(alter('heir', messages => '.*'), qr/can't be set while pipeline "heir" waits/,
+	'the option messages is refused when the relay has not kept them');
 
 like(alter('heir', start_offset => $offsets[1]), qr/is before pipeline "heir" began/, 'refused: an offset with a gap');
 like(alter('heir', start_offset => 'slot'), qr/is before pipeline "heir" began/, '... such a slot');

@@ -1,0 +1,20 @@
+/*
+ * admitted.h
+ *	  Queues the messages that the option "messages" admits.
+ */
+#ifndef TK_DECODE_ADMITTED_H
+#define TK_DECODE_ADMITTED_H
+
+#include "postgres.h"
+
+#include "replication/logical.h"
+
+/* In the reorder buffer a message with this prefix contains a wrapped one (server/logical_messages.h). */
+#define TK_ADMITTED_PREFIX "admitted"
+
+extern void tk_begin_admitting(void);
+
+/* Takes a message that PostgreSQL doesn't get to decode, which is the record that was read last. */
+extern void tk_queue_if_admitted(LogicalDecodingContext *ctx);
+
+#endif							/* TK_DECODE_ADMITTED_H */
