@@ -1,5 +1,5 @@
 --
--- The option messages. managed/relay_messages.pl has kills and relays, and debezium/messages_debezium.pl the formats.
+-- The option messages. managed/relay_messages.pl has relays, and debezium/messages_debezium.pl the other formats.
 --
 \set include `echo "${PG_ABS_SRCDIR:-.}/sql/include"`
 \i :include/records.sql

@@ -18,7 +18,7 @@
 #include "server/passed_rows.h"
 #include "server/runtime/wal_reader.h"
 
-static text *pattern = NULL;
+static text * pattern = NULL;
 
 /* Takes the steps of PostgreSQL's logicalmsg_decode().  The record lies between "start" and "end". */
 static void

@@ -31,7 +31,7 @@
 /* In the flags of pgoutput's Message */
 #define TRANSACTIONAL 1
 
-static text *pattern = NULL;	/* of all pipelines together; NULL: none has the option */
+static text * pattern = NULL;	/* of all pipelines together; NULL: none has the option */
 static Oid	pipeline_table = InvalidOid;
 static int64 due_us = 0;		/* when the options are read again */
 

@@ -108,12 +108,12 @@ SQL
 
 my @formats = qw(json avro protobuf json_schema);
 my $file    = PostgreSQL::Test::Utils::tempdir() . '/records';
-my %read;
+my ($output, %read) = ('');
 create_pipeline($node, "msg_$_", options => { %options, format => $_, transaction_metadata => JSON::PP::true })
   foreach @formats;
 write_messages();
 all_sent($node, "msg_$_") foreach @formats;
-run_python('typed_records', \my $output, broker(), $registry->url, $file, 'own', map { "msg_$_.message" } @formats)
+run_python('typed_records', \$output, broker(), $registry->url, $file, 'own', map { "msg_$_.message" } @formats)
   or die $output;
 foreach my $line (split /\n/, slurp_file($file))
 {
