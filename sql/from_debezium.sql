@@ -389,7 +389,8 @@ FROM unnest(ARRAY['topic.delimiter=_', 'message.prefix.exclude.list=beat', 'mess
 	'transforms.r.regex=regress_dbz(.*)\ntransforms.r.replacement=regress_routed$1']) lines;
 
 -- It tells the option that sends them. A list of wanted prefixes becomes that option.
-SELECT substring(regexp_replace(pg_temp.script(lines), '\n--\s+', ' ', 'g') from '(?:adds the option )?"messages": .*?"\]')
+SELECT substring(regexp_replace(pg_temp.script(lines), '\n--\s+', ' ', 'g')
+	from '(?:adds the option )?"messages": .*?"\]')
 FROM unnest(ARRAY['message.prefix.exclude.list=beat,noise.*', 'message.prefix.include.list=order.*,bill']) lines;
 
 -- A catalog without column_rules gets masks, or lists of today's columns if a pattern could match later ones.

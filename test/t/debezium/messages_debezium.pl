@@ -18,6 +18,7 @@ my $registry = SchemaRegistry->new;
 my $node     = new_node('main', "listen_addresses = '127.0.0.1'\n");
 my $json     = JSON::PP->new->canonical;
 my %options  = (messages => 'app.*|', topic_partitions => 1);
+my %connector = ('publication.name' => 'dbz', 'table.include.list' => 'public.orders', 'snapshot.mode' => 'no_data');
 my %like_debezium = (%options, scalars => 'debezium', conventions => 'debezium', context_headers => JSON::PP::true);
 
 create_server($node, options => { 'schema.registry.url' => $registry->url });
@@ -58,7 +59,7 @@ foreach my $case (
 {
 	my ($name, $properties, $own) = @$case;
 
-	$worker->start($node, { name => $name, 'topic.prefix' => $name, 'slot.name' => $name, 'publication.name' => 'dbz',
+	$worker->start($node, { %connector, name => $name, 'topic.prefix' => $name, 'slot.name' => $name,
 			'message.prefix.include.list' => 'app(?s:.*),(),connect_worker_.*', %$properties });
 	$worker->await_streaming;
 	create_pipeline($node, $name, publication => 'dbz', options => { %like_debezium, %$own });
@@ -68,7 +69,8 @@ foreach my $case (
 	all_sent($node, $name);
 	is(scalar @theirs, 3, "Debezium sends three messages to $name.message");
 	is_deeply(
-		[ map { [ $_->{key}, hide_varying($_->{payload}), scalar keys %{ $_->{headers} // {} } ] } consume("$name.message") ],
+		[ map { [ $_->{key}, hide_varying($_->{payload}), scalar keys %{ $_->{headers} // {} } ] }
+			  consume("$name.message") ],
 		[ map { [ $_->{key}, hide_varying($_->{value}), scalar @{ $_->{headers} } ] } @theirs ],
 		"$name has Debezium's keys, values and headers");
 	query($node, "CALL kafka.drop_pipeline('$name')");
@@ -80,8 +82,7 @@ foreach my $limit (2, 3)
 	my $name = "msg_moved$limit";
 
 	create_topic("$name.$_") foreach qw(message public.orders);
-	$worker->start($node,
-		{ name => $name, 'topic.prefix' => $name, 'publication.name' => 'dbz', 'snapshot.mode' => 'no_data' },
+	$worker->start($node, { %connector, name => $name, 'topic.prefix' => $name },
 		broker => broker(), limit => $limit);
 	$worker->await_streaming;
 	query($node, <<"SQL");

@@ -11,7 +11,6 @@ use TransactionalKafka;
 
 my $source = new_source('source');
 my $old    = new_relay('old');
-my $new    = new_relay('new');
 
 # Returns the statement that emits a transactional message.
 sub emit
@@ -78,22 +77,29 @@ query($old, q(SELECT kafka.alter_pipeline('msg_heir', '{"start_offset": "slot"}'
 catch_up($old);
 is(list_messages('msg_heir'), 'r5', "a takeover sends the messages after the connector's offset");
 
-# The paused pipeline keeps the slot before r6, which the other pipeline has sent.
-query($old, q(CALL kafka.pause('msg_heir')));
-query($source, emit('r6'));
-wait_until { list_messages('msg') =~ /r6/ } 'the last message of the lost relay';
-lose_relay($old, $source);
-query($source, emit('r7'));
-create_relay($new, 'msg', $source, q(options => '{"confirm": "kafka", "store": false, "adopt": true}'));
-like(try_sql($new, "CALL kafka.create_pipeline('msg', 'kafka', options => '@{[ JSON::PP::encode_json(\%options) ]}')"),
-	qr/sends nothing yet, because the lost pipeline had the option "messages"/, 'a successor must have the option');
-query($new, $turn_on);
-query($new, q(CALL kafka.create_pipeline('msg_heir', 'kafka', options => '{"messages": "app"}')));
-query($source, emit('r8'));
-catch_up($new);
-is(list_messages('msg'), "$sent r4 r5 r6 r7 r8", "a successor doesn't repeat a message that the lost pipeline has sent");
-is(list_messages('msg_heir'), 'r5 r6 r7 r8', "a successor sends the messages that the lost pipeline hasn't");
+if (is_check_all())
+{
+	my $new       = new_relay('new');
+	my $unchanged = JSON::PP::encode_json(\%options);
 
-$new->stop;
+	# The paused pipeline keeps the slot before r6, which the other pipeline has sent.
+	query($old, q(CALL kafka.pause('msg_heir')));
+	query($source, emit('r6'));
+	wait_until { list_messages('msg') =~ /r6/ } 'the last message of the lost relay';
+	lose_relay($old, $source);
+	query($source, emit('r7'));
+	create_relay($new, 'msg', $source, q(options => '{"confirm": "kafka", "store": false, "adopt": true}'));
+	like(try_sql($new, "CALL kafka.create_pipeline('msg', 'kafka', options => '$unchanged')"),
+		qr/sends nothing yet, because the lost pipeline had the option "messages"/, 'a successor must have the option');
+	query($new, $turn_on);
+	query($new, q(CALL kafka.create_pipeline('msg_heir', 'kafka', options => '{"messages": "app"}')));
+	query($source, emit('r8'));
+	catch_up($new);
+	is(list_messages('msg'), "$sent r4 r5 r6 r7 r8", "a successor repeats no message of the lost pipeline");
+	is(list_messages('msg_heir'), 'r5 r6 r7 r8', "a successor sends the messages that the lost pipeline hasn't");
+	$new->stop;
+}
+else { $old->stop; }
+
 $source->stop;
 done_testing();
