@@ -102,6 +102,16 @@ SELECT pg_temp.sent();
 SELECT regexp_replace(pg_temp.hide(value)::text, 'p{200,}', 'p...') FROM records('regress_msg.dead_letter');
 SELECT state FROM kafka.pipelines;
 
+-- The option origin holds for messages too.
+SELECT kafka.alter_pipeline('regress_msg', '{"origin": "none"}');
+SELECT FROM pg_replication_origin_create('regress_msg');
+SELECT FROM pg_replication_origin_session_setup('regress_msg');
+CALL pg_temp.emit('origin', 'replicated');
+SELECT FROM pg_replication_origin_session_reset();
+CALL pg_temp.emit('origin', 'own');
+SELECT pg_temp.sent();
+SELECT FROM pg_replication_origin_drop('regress_msg');
+
 CALL kafka.drop_pipeline('regress_msg');
 DROP SERVER kafka;
 DROP EXTENSION transactional_kafka;

@@ -22,6 +22,9 @@ tk_admit_message(text * pattern, const TkLogicalMessage *message)
 	static int64 logged_us = 0;
 	const char *prefix = message->prefix;
 
+	/* A regular expression takes four bytes for each character, which must fit into one allocation. */
+	if (strlen(prefix) > TK_LOGICAL_MESSAGE_MAX)
+		prefix = pnstrdup(prefix, pg_mbcliplen(prefix, TK_KEPT_PREFIX_MAX, TK_KEPT_PREFIX_MAX));
 	if (pattern == NULL || strcmp(prefix, TK_MESSAGE_PREFIX) == 0 || strcmp(prefix, TK_UNKNOWN_VALUES_PREFIX) == 0 ||
 		!tk_text_matches(pattern, prefix))
 		return false;
