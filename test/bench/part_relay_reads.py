@@ -1,7 +1,8 @@
-"""What the reads of a relay that stores no rows cost, beside those of the previous release.
+"""What the reads of a relay that stores no rows cost.
 
-The relay reads a large table with serial keys, a table with random keys that is larger than the source's cache, and
-many small tables from a distance. At last it fetches a TOASTed value during another table's backfill.
+The relay reads a large table with serial keys, and a table with random keys that is larger than the source's cache. The
+previous release reads both too. Then the relay reads many small tables from a distance, and fetches a TOASTed value
+during another table's backfill.
 """
 import contextlib
 import os
@@ -153,8 +154,9 @@ def measure(settings: Any, results: Results) -> None:
 
     def compare(name: str, title: str, function: Callable[[Receiver, str, int], Run], size: int) -> None:
         note(title)
-        rounds[name] = [{label: function(receiver, f"{name}_{number}_{receiver.port}", size)
-                         for label, receiver in receivers.items()} for number in range(settings.rounds)]
+        labels = list(receivers) if name in ("snapshot", "uuid") else [OURS]
+        rounds[name] = [{label: function(receivers[label], f"{name}_{number}_{receivers[label].port}", size)
+                         for label in labels} for number in range(settings.rounds)]
         results.table(name, title, medians_by_label(rounds[name]), COLUMNS[name])
 
     with source("relay_reads"):
