@@ -10,6 +10,10 @@ SELECT kafka.secure_schema();
 -- In spite of "confirm": "kafka", the source's slot has passed what Kafka has (src/relay/tap/confirmation.c).
 ALTER TABLE kafka.relay ADD relies_on_disk boolean NOT NULL DEFAULT false;
 
+-- Debezium takes the unique index of a table without a primary key for its key, and fails at the expression in that
+-- of kafka.relay.  Without a list of tables it reads the definitions of all tables in the database.
+ALTER TABLE kafka.relay ADD PRIMARY KEY (name);
+
 -- A successor finds a wanted key again if the slot still has its change (src/relay/handover.c).  The slot waits for the
 -- keys that are marked so, unless they were noted up to the position "wanted_passed".
 ALTER TABLE kafka.relay_wanted ADD is_in_slot boolean;

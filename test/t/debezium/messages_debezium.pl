@@ -18,7 +18,9 @@ my $registry = SchemaRegistry->new;
 my $node     = new_node('main', "listen_addresses = '127.0.0.1'\n");
 my $json     = JSON::PP->new->canonical;
 my %options  = (messages => 'app.*|', topic_partitions => 1);
-my %connector = ('publication.name' => 'dbz', 'table.include.list' => 'public.orders', 'snapshot.mode' => 'no_data');
+
+# Without a list of tables Debezium also reads the definitions of the extension's tables.
+my %connector = ('publication.name' => 'dbz', 'snapshot.mode' => 'no_data');
 my %like_debezium = (%options, scalars => 'debezium', conventions => 'debezium', context_headers => JSON::PP::true);
 
 create_server($node, options => { 'schema.registry.url' => $registry->url });
