@@ -3,6 +3,7 @@
 #
 #   docker build -t transactional-kafka .
 #   docker build -t transactional-kafka --build-arg BASE=postgres:18-trixie .
+#   docker build -t transactional-kafka --build-arg PACKAGES=postgresql-17-postgis-3 .
 
 ARG BASE=postgres:17-trixie
 
@@ -35,6 +36,13 @@ RUN make -s install DESTDIR=/installed && \
     install docker/kafka-relay /installed/usr/local/lib/kafka-relay/
 
 FROM libraries
+# A relay creates the extensions of these packages when its source uses their types.
+ARG PACKAGES=
+RUN list() { ls "/usr/share/postgresql/$PG_MAJOR/extension" | sed -n 's/[.]control$//p'; }; \
+    before=$(list) && apt-get update && \
+    apt-get install -y --no-install-recommends "postgresql-$PG_MAJOR-pgvector" $PACKAGES && \
+    rm -rf /var/lib/apt/lists/* && mkdir -p /usr/local/lib/kafka-relay && \
+    { echo postgis; echo vector; list | grep -vxF "$before"; } | sort -u >/usr/local/lib/kafka-relay/extensions
 COPY --from=build /installed/usr/ /usr/
 # initdb copies this file. A data directory that exists already needs the two lines in its own postgresql.conf.
 RUN printf '%s\n' "wal_level = logical" "shared_preload_libraries = 'transactional_kafka'" \

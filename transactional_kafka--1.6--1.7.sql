@@ -830,6 +830,35 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) IS
 'internal: stores the result of a read for a pipeline';
 
+CREATE OR REPLACE FUNCTION kafka.relay_create_extension(extension name) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	installed oid := (SELECT extnamespace FROM pg_extension WHERE extname = extension);
+	offer record;
+	home regnamespace;
+BEGIN
+	SELECT v.trusted OR e.name = ANY (string_to_array(current_setting('kafka_relay.image_extensions', true), ','))
+			AS trusted,
+		v.requires, coalesce(v.schema, (SELECT 'kafka_relay_' || name FROM kafka.relay)) AS schema
+	INTO offer
+	FROM pg_available_extensions e
+		JOIN pg_available_extension_versions v ON v.name = e.name AND v.version = e.default_version
+	WHERE e.name = extension;
+	home := coalesce(installed, to_regnamespace(quote_ident(offer.schema)));
+	IF installed IS NULL AND offer.trusted IS NOT TRUE THEN
+		RAISE 'extension "%" is not available or not trusted', extension;
+	ELSIF home IS NULL
+		OR EXISTS (SELECT FROM pg_roles WHERE NOT rolsuper AND rolname !~ '^pg_'
+			AND has_schema_privilege(oid, home, 'CREATE'))
+	THEN
+		RAISE 'extension "%" has no schema in which only superusers can create objects', extension;
+	ELSIF installed IS NULL THEN
+		PERFORM kafka.relay_create_extension(r) FROM unnest(offer.requires) r;
+		EXECUTE format('CREATE EXTENSION %I SCHEMA %s', extension, home);
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_create_extension(name) IS 'internal: creates a trusted extension';
+
 CREATE FUNCTION kafka.relay_digest_by_names(d jsonb) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT md5(ROW(d -> 'primary_key', d -> 'identity', d -> 'identity_index', d -> 'inserts_only', d ? 'membership',
@@ -876,6 +905,30 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	FROM kafka.relay
 $$;
 COMMENT ON FUNCTION kafka.relay_extend_store(regclass) IS 'internal: the option store with one more table';
+
+CREATE OR REPLACE FUNCTION kafka.relay_find_type(reference jsonb) RETURNS regtype
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+BEGIN RETURN (
+	SELECT CASE WHEN reference ? 'array' THEN nullif(t.typarray, 0) ELSE t.oid END::regtype
+	FROM pg_type t
+	WHERE t.oid = coalesce((SELECT type FROM kafka.relay_type WHERE source_oid = (reference ->> 'oid')::oid), (
+		SELECT coalesce(kafka.relay_find_twin(nullif(n.typrelid, 0)), n.oid)
+		FROM pg_type n JOIN pg_namespace s ON s.oid = n.typnamespace
+		WHERE n.typname = (reference ->> 'name')::name AND n.typtype <> 'p'
+			AND (SELECT rolsuper OR rolname = 'kafka_relay' FROM pg_roles WHERE oid = n.typowner)
+			AND NOT (s.nspname = 'pg_catalog' AND n.typname ~ '^(reg|aclitem$|pg_)'
+				AND n.typname !~ '^pg_(lsn|snapshot)$')
+			AND CASE WHEN reference ? 'extension'
+				THEN EXISTS (SELECT FROM pg_depend d JOIN pg_extension e ON e.oid = d.refobjid
+					WHERE d.classid = 'pg_type'::regclass AND d.objid = n.oid AND d.deptype = 'e'
+						AND e.extname = reference ->> 'extension')
+				ELSE s.nspname = reference ->> 'schema' END), (
+		SELECT n.oid FROM pg_type n
+		WHERE n.typname = (reference ->> 'name')::name AND n.typtype = 'd'
+			AND n.typnamespace = (SELECT to_regnamespace('kafka_relay_' || name) FROM kafka.relay)
+			AND (SELECT rolsuper FROM pg_roles WHERE oid = n.typowner)))
+); END $$;
+COMMENT ON FUNCTION kafka.relay_find_type(jsonb) IS 'internal: the relay''s type for one of the source';
 
 CREATE OR REPLACE FUNCTION kafka.relay_finish_heir(id integer, sent pg_lsn, shift bigint) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
@@ -1057,6 +1110,60 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_table(jsonb, boolean) IS 'internal: creates or alters the copy of a table';
 
+CREATE OR REPLACE FUNCTION kafka.relay_follow_type(received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	known kafka.relay_type;
+	name text;
+	base regtype := kafka.relay_find_type(received -> 'of');
+BEGIN
+	IF received ? 'row_of' THEN
+		PERFORM kafka.relay_follow_row_type(received);
+		RETURN;
+	END IF;
+	SELECT * INTO known FROM kafka.relay_type WHERE source_oid = (received ->> 'oid')::oid;
+	IF FOUND AND NOT received @> '{"altered": true}' THEN
+		RETURN;
+	ELSIF FOUND THEN
+		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
+		PERFORM kafka.relay_doubt_values(known.type, known.description, received);
+	ELSIF kafka.relay_is_reserved(received ->> 'schema')
+		OR (received ? 'of' AND base IS NULL)
+		OR EXISTS (SELECT FROM jsonb_array_elements(received -> 'columns') c
+			WHERE kafka.relay_find_type(c -> 'type') IS NULL)
+	THEN
+		RETURN;
+	ELSE
+		name := format('%I.%I', received ->> 'schema',
+			CASE WHEN received ? 'multirange' THEN 'range_' || gen_random_uuid() ELSE received ->> 'name' END);
+		PERFORM kafka.relay_free_name(received ->> 'schema', received ->> 'name', NULL);
+		EXECUTE CASE received ->> 'kind'
+			WHEN 'd' THEN format('CREATE DOMAIN %s AS %s', name,
+				kafka.relay_format_type(jsonb_build_object('type', received -> 'of', 'typmod', received -> 'typmod')))
+			WHEN 'r' THEN format('CREATE TYPE %s AS RANGE (subtype = %s%s)', name, base,
+				', collation = ' || kafka.relay_find_collation(received ->> 'collation'))
+			WHEN 'c' THEN format('CREATE TYPE %s AS ()', name)
+			WHEN 'e' THEN format('CREATE TYPE %s AS ENUM (%s)', name, (
+				SELECT string_agg(quote_literal(l ->> 'label'), ', ' ORDER BY place)
+				FROM jsonb_array_elements(received -> 'labels') WITH ORDINALITY a (l, place)))
+			END;
+		EXECUTE format('ALTER TYPE %s OWNER TO kafka_relay', name);
+		INSERT INTO kafka.relay_type VALUES (name::regtype, (received ->> 'oid')::oid) RETURNING * INTO known;
+		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
+	END IF;
+	IF received ->> 'kind' = 'e' THEN
+		PERFORM kafka.relay_follow_labels(known.type, known.description -> 'labels', received -> 'labels');
+	ELSIF received ->> 'kind' = 'c' THEN
+		PERFORM kafka.relay_follow_columns((SELECT typrelid FROM pg_type WHERE oid = known.type),
+			known.description -> 'columns', received -> 'columns');
+	ELSIF received ? 'multirange' THEN
+		PERFORM kafka.relay_follow_name('TYPE', (SELECT rngmultitypid FROM pg_range WHERE rngtypid = known.type),
+			received -> 'multirange');
+	END IF;
+	UPDATE kafka.relay_type t SET description = received WHERE t.type = known.type;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_type(jsonb) IS 'internal: creates or alters the copy of a type';
+
 CREATE FUNCTION kafka.relay_forget_missing(description jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT description || jsonb_build_object('columns', ARRAY(
@@ -1064,6 +1171,16 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_forget_missing(jsonb) IS 'internal: a description as VACUUM FULL leaves it';
 REVOKE ALL ON FUNCTION kafka.relay_forget_missing(jsonb) FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka.relay_format_type(attribute jsonb) RETURNS text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN coalesce((
+			SELECT format_type(oid, CASE WHEN typmodin::oid = 0 THEN -1 ELSE (attribute ->> 'typmod')::integer END)
+			FROM pg_type WHERE oid = (SELECT kafka.relay_find_type(attribute -> 'type'))),
+		CASE WHEN attribute ? 'omitted' THEN 'kafka.missing_type' ELSE 'text' END);
+END $$;
+COMMENT ON FUNCTION kafka.relay_format_type(jsonb) IS 'internal: the type of a copy''s column';
 
 CREATE FUNCTION kafka.relay_is_auto(store jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
@@ -1426,6 +1543,18 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WHERE pipeline_id = p.pipeline_id
 $$;
 COMMENT ON FUNCTION kafka.relay_note_tables(kafka.pipeline) IS 'internal: the notes on what a pipeline hides';
+
+CREATE OR REPLACE FUNCTION kafka.relay_propose_types(missing jsonb) RETURNS text
+LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+	SELECT format('On the relay, run %s.', string_agg(DISTINCT CASE
+		WHEN e.name IS NULL OR e.installed_version = e.default_version
+			THEN format('CREATE DOMAIN %I.%I AS text', 'kafka_relay_' || r.name, t ->> 'name')
+		WHEN e.installed_version IS NOT NULL THEN format('ALTER EXTENSION %I UPDATE', e.name)
+		ELSE format('CREATE EXTENSION %I CASCADE', e.name) END, '; '))
+	FROM jsonb_array_elements(missing) t LEFT JOIN pg_available_extensions e ON e.name = t ->> 'extension',
+		kafka.relay r
+$$;
+COMMENT ON FUNCTION kafka.relay_propose_types(jsonb) IS 'internal: how the relay gets missing types';
 
 CREATE FUNCTION kafka.relay_release(subscription oid) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$

@@ -195,7 +195,7 @@ applications:
 neighbours: export TK_NEIGHBOURS = $(or $(NEIGHBOURS),build/neighbours)
 neighbours:
 	@test/install neighbours
-	@test/check tap $(patsubst %,neighbours/%.pl,timescaledb postgis pgvector pg_repack pg_partman)
+	@test/check tap $(patsubst %,neighbours/%.pl,timescaledb postgis contained_postgis pgvector pg_repack pg_partman)
 
 citus: export TK_NEIGHBOURS = $(or $(NEIGHBOURS),build/neighbours)
 citus:

@@ -2,8 +2,9 @@
 --	  Creates the extensions whose types the source uses, and decides what becomes of a table whose type is missing.
 
 -- The name comes from another server.  So the relay creates only what PostgreSQL would let the owner of a database
--- create.  An extension's script searches its own schema and those of the extensions that it requires, so no ordinary
--- role may be able to create objects there.
+-- create, and the extensions that the image has named at the server's start (docker/kafka-relay).  An extension's
+-- script searches its own schema and those of the extensions that it requires, so no ordinary role may be able to
+-- create objects there.
 CREATE FUNCTION kafka.relay_create_extension(extension name) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -11,7 +12,9 @@ DECLARE
 	offer record;
 	home regnamespace;
 BEGIN
-	SELECT v.trusted, v.requires, coalesce(v.schema, (SELECT 'kafka_relay_' || name FROM kafka.relay)) AS schema
+	SELECT v.trusted OR e.name = ANY (string_to_array(current_setting('kafka_relay.image_extensions', true), ','))
+			AS trusted,
+		v.requires, coalesce(v.schema, (SELECT 'kafka_relay_' || name FROM kafka.relay)) AS schema
 	INTO offer
 	FROM pg_available_extensions e
 		JOIN pg_available_extension_versions v ON v.name = e.name AND v.version = e.default_version
@@ -70,15 +73,17 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_list_missing_types(jsonb) IS 'internal: the types of a table that the relay lacks';
 
--- A later migration at the source can't help a relay that has stopped, so the remedy is on the relay.
+-- A later migration at the source can't help a relay that has stopped, so the remedy is on the relay.  If the relay's
+-- server has no extension that could bring a type, a domain of its name lets the values arrive as text.
 CREATE FUNCTION kafka.relay_propose_types(missing jsonb) RETURNS text
 LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 	SELECT format('On the relay, run %s.', string_agg(DISTINCT CASE
-		WHEN NOT t ? 'extension' THEN format('CREATE DOMAIN %I.%I AS text', 'kafka_relay_' || r.name, t ->> 'name')
-		WHEN t ->> 'extension' IN (SELECT extname FROM pg_extension)
-			THEN format('ALTER EXTENSION %I UPDATE', t ->> 'extension')
-		ELSE format('CREATE EXTENSION %I CASCADE', t ->> 'extension') END, '; '))
-	FROM jsonb_array_elements(missing) t, kafka.relay r
+		WHEN e.name IS NULL OR e.installed_version = e.default_version
+			THEN format('CREATE DOMAIN %I.%I AS text', 'kafka_relay_' || r.name, t ->> 'name')
+		WHEN e.installed_version IS NOT NULL THEN format('ALTER EXTENSION %I UPDATE', e.name)
+		ELSE format('CREATE EXTENSION %I CASCADE', e.name) END, '; '))
+	FROM jsonb_array_elements(missing) t LEFT JOIN pg_available_extensions e ON e.name = t ->> 'extension',
+		kafka.relay r
 $$;
 COMMENT ON FUNCTION kafka.relay_propose_types(jsonb) IS 'internal: how the relay gets missing types';
 

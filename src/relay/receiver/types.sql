@@ -22,18 +22,21 @@ BEGIN RETURN (
 						AND e.extname = reference ->> 'extension')
 				ELSE s.nspname = reference ->> 'schema' END), (
 		SELECT n.oid FROM pg_type n
-		WHERE n.typname = (reference ->> 'name')::name AND n.typtype = 'd' AND NOT reference ? 'extension'
+		WHERE n.typname = (reference ->> 'name')::name AND n.typtype = 'd'
 			AND n.typnamespace = (SELECT to_regnamespace('kafka_relay_' || name) FROM kafka.relay)
 			AND (SELECT rolsuper FROM pg_roles WHERE oid = n.typowner)))
 ); END $$;
 COMMENT ON FUNCTION kafka.relay_find_type(jsonb) IS 'internal: the relay''s type for one of the source';
 
 -- A column whose type is missing is text, so that the subscription can still read the table's changes.  If the
--- table goes on, a domain tells pipelines to omit the column, which so keeps its values and its mask.
+-- table goes on, a domain tells pipelines to omit the column, which so keeps its values and its mask.  A domain
+-- that stands for a type such as vector(3) can't take the modifier.
 CREATE FUNCTION kafka.relay_format_type(attribute jsonb) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	RETURN coalesce(format_type(kafka.relay_find_type(attribute -> 'type'), (attribute ->> 'typmod')::integer),
+	RETURN coalesce((
+			SELECT format_type(oid, CASE WHEN typmodin::oid = 0 THEN -1 ELSE (attribute ->> 'typmod')::integer END)
+			FROM pg_type WHERE oid = (SELECT kafka.relay_find_type(attribute -> 'type'))),
 		CASE WHEN attribute ? 'omitted' THEN 'kafka.missing_type' ELSE 'text' END);
 END $$;
 COMMENT ON FUNCTION kafka.relay_format_type(jsonb) IS 'internal: the type of a copy''s column';
@@ -140,7 +143,8 @@ BEGIN
 			CASE WHEN received ? 'multirange' THEN 'range_' || gen_random_uuid() ELSE received ->> 'name' END);
 		PERFORM kafka.relay_free_name(received ->> 'schema', received ->> 'name', NULL);
 		EXECUTE CASE received ->> 'kind'
-			WHEN 'd' THEN format('CREATE DOMAIN %s AS %s', name, format_type(base, (received ->> 'typmod')::integer))
+			WHEN 'd' THEN format('CREATE DOMAIN %s AS %s', name,
+				kafka.relay_format_type(jsonb_build_object('type', received -> 'of', 'typmod', received -> 'typmod')))
 			WHEN 'r' THEN format('CREATE TYPE %s AS RANGE (subtype = %s%s)', name, base,
 				', collation = ' || kafka.relay_find_collation(received ->> 'collation'))
 			WHEN 'c' THEN format('CREATE TYPE %s AS ()', name)

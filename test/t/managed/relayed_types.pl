@@ -256,6 +256,23 @@ create_type($hint);
 relay_becomes($relay, qr/^running\|/, 'the hint does');
 is(scalar @{ list_rows('books') }, 2, '... and each row is sent once');
 
+# A type with a modifier, of an extension that only the source's server has
+query($source, <<'SQL');
+SET client_min_messages = warning;
+CREATE EXTENSION seg;
+CREATE FUNCTION vec_in(cstring, oid, int) RETURNS vec LANGUAGE internal IMMUTABLE STRICT AS 'varcharin';
+CREATE FUNCTION vec_out(vec) RETURNS cstring LANGUAGE internal IMMUTABLE STRICT AS 'varcharout';
+CREATE TYPE vec (INPUT = vec_in, OUTPUT = vec_out, TYPMOD_IN = varchartypmodin, LIKE = text);
+ALTER EXTENSION seg ADD TYPE vec;
+UPDATE pg_extension SET extname = 'embeddings' WHERE extname = 'seg';
+CREATE DOMAIN short_vec AS vec(5);
+CREATE TABLE items (id int PRIMARY KEY, v vec(9), list vec(9)[], short short_vec);
+INSERT INTO items VALUES (1, '[1,2]', '{"[3]"}', '[4]');
+SQL
+create_type(relay_becomes($relay, qr/^incomplete\|table public.items is not copied/, 'the server lacks an extension'));
+relay_becomes($relay, qr/^running\|/, 'the hint works without that extension');
+is_deeply(list_rows('items'), ['r {"id":1,"list":["[3]"],"short":"[4]","v":"[1,2]"}'], '... and values arrive as text');
+
 query($relay, "CALL kafka.$_('ty')") foreach qw(drop_pipeline drop_relay);
 is(query($relay, q(SELECT count(*) FROM pg_extension WHERE extname = 'ltree')), 0, 'drop_relay drops its extensions');
 
