@@ -1,5 +1,5 @@
 # The official image of PostgreSQL with transactional_kafka and kcat. compose.yaml runs it together with Kafka.
-# With the variables RELAY_* it is a relay for another server: see doc/managed.md and examples/compose_relay.yaml.
+# With RELAY_CONFIG_FILE it is a relay for another server: see doc/container.md and examples/compose_relay.yaml.
 #
 #   docker build -t transactional-kafka .
 #   docker build -t transactional-kafka --build-arg BASE=postgres:18-trixie .
@@ -11,7 +11,7 @@ FROM $BASE AS libraries
 # librdkafka brings libcurl and OpenSSL. The base image has no CAs, without which no hosted Kafka would be trusted.
 RUN apt-get update && \
     apt-get install -y --no-install-recommends ca-certificates kcat libcjson1 librdkafka1 \
-      prometheus-postgres-exporter tini && \
+      prometheus-postgres-exporter python3-psycopg python3-yaml tini && \
     rm -rf /var/lib/apt/lists/*
 
 # Debian 12's librdkafka fails both checks. kcat reports on the library that the server will load.
@@ -33,6 +33,7 @@ RUN make -s -j"$(nproc)"
 COPY . .
 RUN make -s install DESTDIR=/installed && \
     install -D -m 644 -t /installed/usr/local/lib/kafka-relay docker/*.sql doc/metrics_queries.yaml && \
+    install -D -m 644 -t /installed/usr/local/lib/kafka-relay/kafka_relay docker/kafka_relay/*.py && \
     install docker/kafka-relay /installed/usr/local/lib/kafka-relay/
 
 FROM libraries
@@ -54,7 +55,7 @@ RUN gosu postgres initdb --no-sync --auth=reject /tmp/trial >/dev/null && \
       gosu postgres postgres --single -D /tmp/trial -c exit_on_error=on postgres >/dev/null && \
     rm -r /tmp/trial
 
-# Without the variables RELAY_* the entrypoint is the base image's, and the health check always succeeds. The start
+# Without a relay's settings the entrypoint is the base image's, and the health check always succeeds. The start
 # period is for a relay's first copy, which a restart would begin anew.
 RUN ln -s ../lib/kafka-relay/kafka-relay /usr/local/bin/ && command -v docker-ensure-initdb.sh
 HEALTHCHECK --interval=10s --timeout=30s --start-period=1h --retries=6 CMD ["kafka-relay", "health"]

@@ -2,18 +2,25 @@
 -- after a migration, and needs no help.  A released relay waits for the user, and needs no restart.
 
 SET statement_timeout = '10s';
+\set settings `[ -n "$RELAY_CONFIG_FILE" ] && echo the file is || echo the variables are`
+
+-- The comment of another role's server is not the image's memory.
+SELECT EXISTS (SELECT FROM pg_extension WHERE extname = 'transactional_kafka') AS has_extension, coalesce((
+	SELECT CASE WHEN rolsuper THEN obj_description(s.oid, 'pg_foreign_server') END
+	FROM pg_foreign_server s JOIN pg_roles r ON r.oid = srvowner WHERE srvname = 'events'), '{}') AS memory \gset
 
 \if :has_extension
 	WITH part (is_well, line) AS (
-		SELECT false, 'the variables are not applied yet: the container''s log has the progress or the error'
-		WHERE NOT EXISTS (
-			SELECT FROM pg_foreign_server s JOIN pg_roles r ON r.oid = srvowner
-			-- CASE keeps the comments of other roles from the cast.
-			WHERE CASE WHEN srvname = 'events' AND rolsuper THEN obj_description(s.oid, 'pg_foreign_server') END::jsonb
-				-> 'applied_for_start' = to_jsonb(extract(epoch FROM pg_postmaster_start_time())))
+		SELECT false, concat_ws(': ', :'settings' || ' not applied yet', memory ->> 'refusal',
+			'the container''s log has the progress or the error')
+		FROM CAST(:'memory' AS jsonb) memory
+		WHERE (memory ->> 'applied_for_start')::numeric IS DISTINCT FROM extract(epoch FROM pg_postmaster_start_time())
 		UNION ALL
-		SELECT false, 'there is no relay with a pipeline of its name'
-		WHERE NOT EXISTS (SELECT FROM kafka.relays JOIN kafka.pipelines ON pipeline = relay)
+		SELECT false, 'there is no relay' WHERE NOT EXISTS (SELECT FROM kafka.relay)
+		UNION ALL
+		SELECT false, format('there is no pipeline "%s"', name)
+		FROM jsonb_array_elements_text(:'memory'::jsonb -> 'applied_pipelines') name
+		WHERE name NOT IN (SELECT pipeline FROM kafka.pipelines)
 		UNION ALL
 		SELECT state IN ('running', 'copying') OR (state = 'stopped' AND to_jsonb(r) -> 'released' <> 'null' IS TRUE),
 			concat_ws(': ', format('relay "%s"', relay), state, reason, hint)
@@ -23,5 +30,6 @@ SET statement_timeout = '10s';
 		FROM kafka.pipelines)
 	SELECT CASE WHEN bool_and(is_well) THEN 'healthy' ELSE 'unhealthy' END || string_agg(E'\n' || line, '') FROM part;
 \else
-	\echo 'unhealthy\nthe variables are not applied yet: the container''s log has the error'
+	\echo unhealthy
+	\echo :settings 'not applied yet: the container''s log has the error'
 \endif

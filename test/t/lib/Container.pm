@@ -46,6 +46,26 @@ sub run_script
 	return "$status: $output";
 }
 
+# Writes the file of RELAY_CONFIG_FILE, or another file beside it.
+sub write_file
+{
+	my ($self, $text, $name) = @_;
+	my $path = "$self->{folder}/" . ($name // 'relay.yaml');
+
+	unlink $path;
+	append_to_file($path, $text);
+	$self->{variables}{RELAY_CONFIG_FILE} = $path unless $name;
+	return;
+}
+
+# Runs the command that the hint of a refusal names.
+sub allow
+{
+	my ($self, $refusal) = @_;
+
+	return $self->run_script([ split ' ', $refusal =~ /run: kafka-relay (apply --allow \S+)/ ? $1 : die $refusal ]);
+}
+
 # Returns the arguments with which a server finds the extension that is being tested.
 sub list_stage_settings
 {

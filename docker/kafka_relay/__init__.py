@@ -1,0 +1,26 @@
+"""The part of "kafka-relay" that reads the settings, and makes the relay and its pipelines agree with them.
+
+  problems    errors, and their form in the log
+  texts       files as people save them: encodings, lines of name=value, JDBC URLs
+  document    a tree of values with their places, from YAML or JSON; ${VARIABLE} and {file: ...}
+  variables   the variables RELAY_*, which become branches of that tree
+  settings    what the tree asks for, with the defaults
+  options     the rules by which options are merged and compared
+  guards      what a change does to a pipeline, and which changes need the user's permission
+
+The modules above need no server, and test/unit/relay tests them.
+
+  session     the connection to the relay's server, and the memory of what was applied
+  volume      the files with the source's password and CA
+  cluster     the foreign server and its user mapping
+  relay       the relay
+  pipeline    a pipeline
+  trial       makes the changes in a transaction that is rolled back
+  apply       "kafka-relay apply"
+  plan        "kafka-relay plan"
+  preview     the source's tables of which the relay has no copies yet, for a plan
+  scratch     a temporary server, for commands before the first start
+  watch       applies the settings after a start, and follows changed files
+
+Options pass through by name, and the extension judges them.
+"""

@@ -1,0 +1,109 @@
+"""kafka-relay apply: makes the foreign server, the relay and the pipelines agree with the settings.
+
+Each step looks at what exists, so the command can be killed at any point and run again. A file's changes are tried
+before anything is changed. The options of tables that the relay has yet to copy are tried when it has them.
+"""
+from collections.abc import Callable
+from contextlib import suppress
+
+from . import volume
+from .cluster import Cluster
+from .guards import Permission
+from .pipeline import PipelineStep, log_ending_messages, read_state
+from .problems import Problem, format_message, log, raise_all
+from .relay import RelayStep
+from .session import Session
+from .settings import Settings, find_config_file, read_login
+from .trial import Outcome, Trial, alter_pipeline
+
+
+def try_file(session: Session, settings: Settings, permission: Permission, conninfo: str | None = None) -> Trial:
+    trial = Trial(session, settings, conninfo)
+    trial.run()
+    raise_all(trial.problems + permission.judge(trial.objections))
+    return trial
+
+
+def check_new_pipeline(step: PipelineStep, relay: RelayStep) -> None:
+    """Kafka and the options are checked before the source is touched, and before a copy that may take hours."""
+    rows = step.run_check(step.choose_early_options())
+    raise_all(step.find_lacks(rows, lambda: step.is_heir() or relay.will_adopt(relay.conninfo)))
+
+
+def create_pipeline(step: PipelineStep) -> None:
+    if step.wanted.connector:
+        setting = f'the connector of pipeline "{step.name}"' if step.is_file else "RELAY_CONNECTOR"
+        log(format_message("NOTICE", f"{setting} is translated.\n{step.translate_connector()}"))
+        rows = step.run_check(step.first_options | step.options)
+        log_ending_messages(rows)
+        raise_all(step.find_lacks(rows, step.is_heir))
+    step.create()
+
+
+def change_pipeline(step: PipelineStep, permission: Permission) -> None:
+    with step.session.transaction():
+        outcome = Outcome(step, read_state(step.session, step.name))
+        if step.is_file:
+            # A migration may have come since the trial.
+            raise_all(permission.judge(alter_pipeline(outcome, awaits_tables=False)))
+        else:
+            step.alter(outcome.before)
+        step.remember_options()
+    for warning in outcome.warnings:
+        log(format_message("WARNING", warning.message, warning.detail, warning.hint))
+
+
+def apply_settings(session: Session, settings: Settings, permission: Permission) -> None:
+    session.install_extension()
+    relay = RelayStep(session, settings)
+    relay.check_identity()
+    trial = None
+    if settings.is_file:
+        with volume.lend_access(settings) as conninfo:
+            trial = try_file(session, settings, permission, conninfo)
+    volume.write_files(settings.access)
+    Cluster(session, settings).apply()
+    steps = [PipelineStep(session, settings, wanted) for wanted in settings.pipelines]
+    for step in steps:
+        if not step.exists and not trial:
+            check_new_pipeline(step, relay)
+        elif step.exists and trial and relay.changes_patterns():
+            step.hold_back_new_tables(
+                relay.row, list(relay.list_unmatched(relay.row["include"], relay.row["exclude"]).values()))
+    session.remember({"from_file": settings.is_file or None})
+    relay.apply()
+    if trial and relay.expects_tables():
+        trial = try_file(session, settings, permission)
+    steps = [PipelineStep(session, settings, wanted) for wanted in settings.pipelines]
+    for step in steps:
+        if step.exists:
+            change_pipeline(step, permission)
+        else:
+            create_pipeline(step)
+    for step in steps:
+        step.finish()
+    for name in trial.unnamed if trial else []:
+        log(format_message("WARNING", f'the file lacks pipeline "{name}", which is left as it is',
+                           hint=f"Add it to the file, or CALL kafka.drop_pipeline('{name}')."))
+    if settings.is_file:
+        volume.remove_unused_files(settings.access)
+
+    # health.sql looks for these.
+    session.remember({"applied_for_start": session.fetch("SELECT extract(epoch FROM pg_postmaster_start_time())::text"),
+                      "applied_pipelines": [step.name for step in steps], "refusal": None})
+
+
+def apply(read_settings: Callable[[], Settings], permission: Permission) -> None:
+    """A file that isn't applied makes the health check fail."""
+    with Session(read_login()) as session:
+        session.run("SELECT pg_advisory_lock(hashtext('kafka-relay apply'))")
+        try:
+            settings = read_settings()
+            apply_settings(session, settings, permission)
+        except Problem as problem:
+            with suppress(Problem):
+                if find_config_file() and session.has_own_server():
+                    session.remember({"applied_for_start": None, "refusal": problem.message})
+            raise
+    print(f'kafka-relay: relay "{settings.relay.name}" and its pipeline'
+          + ("s agree with the file" if settings.is_file else " agree with the variables"), flush=True)

@@ -1,0 +1,208 @@
+"""A tree of values with their places, from YAML or JSON.
+
+PyYAML parses the file, but gives no value a type, because it would read "off" as false and a password 0123 as 83.
+Variables and files are read after the parsing, so no character of theirs can change the tree.
+"""
+import json
+import os
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from .problems import Problem
+from .texts import MAX_SIZE, read_text
+
+MAX_DEPTH = 30
+REFERENCE = re.compile(r"\$\$\{|\$\{([A-Za-z_]\w*)\}|\$\{[A-Za-z_]")
+CONSTANTS = {"true": True, "false": False, "null": None, "~": None, "": None}
+NUMBER = re.compile(r"-?(0|[1-9][0-9]{0,30})(\.[0-9]+)?([eE][-+]?[0-9]{1,2})?")
+
+SYNTAX_HINTS = {
+    "escape": "Put a value with backslashes in single quotes, as in 'public\\..*'.",
+    "'\\t'": "Indent with spaces, and not with tabs.",
+    "": "Check the indentation. Put a value in single quotes if it begins with a sign such as * or @, has \": \", "
+        "or is a ${VARIABLE} between braces or brackets.",
+}
+
+
+class Hidden(str):
+    """Text from a variable or from a secret's file, which a plan doesn't show."""
+
+
+@dataclass
+class Node:
+    value: "str | list[Node] | dict[str, Node]"
+    place: str
+    is_plain: bool = False  # it has no quotes, and so may be a number, a boolean or null
+    folder: Path | None = None  # of its file; None for text that is taken literally
+
+    def is_null(self) -> bool:
+        return self.is_plain and self.value in ("", "~", "null", "Null", "NULL")
+
+    def get_members(self, name: str) -> "dict[str, Node]":
+        if self.is_null():
+            self.value, self.is_plain = {}, False
+        if not isinstance(self.value, dict):
+            raise Problem(f'{self.place}: "{name}" must have keys with values',
+                          hint='Write each as "key: value" on an indented line of its own, without a dash.')
+        return self.value
+
+    def walk(self) -> "Iterator[tuple[str, Node]]":
+        """Yields all nodes below this one with their keys, the upper ones first."""
+        children = [] if isinstance(self.value, str) else (
+            list(self.value.items()) if isinstance(self.value, dict) else [("", item) for item in self.value])
+        yield from children
+        for _, child in children:
+            yield from child.walk()
+
+    def list_variables(self) -> set[str]:
+        return {match[1] for _, node in self.walk() if isinstance(node.value, str)
+                for match in REFERENCE.finditer(node.value) if match[1]}
+
+    def find_file(self) -> Path | None:
+        """Returns the path of a value {file: PATH}."""
+        if self.folder and isinstance(self.value, dict) and list(self.value) == ["file"]:
+            return self.folder / self.value["file"].to_text("file")
+        return None
+
+    def read_file(self, name: str, path: Path, limit: int = MAX_SIZE) -> str:
+        try:
+            text = read_text(path, limit)
+        except Problem as problem:
+            raise Problem(f'{self.place}: the file of "{name}" {problem.message}') from None
+        if not text:
+            raise Problem(f'{self.place}: the file of "{name}" is empty')
+        return Hidden(text)
+
+    def to_text(self, name: str, quote: Callable[[str, str], str] = lambda before, value: value) -> str:
+        """Returns the value as it was typed. "quote" gets the text before a variable, and the variable's value."""
+        if path := self.find_file():
+            return self.read_file(name, path)
+        if not isinstance(self.value, str):
+            raise Problem(f'{self.place}: "{name}" must be a single value',
+                          hint="Write a value, ${VARIABLE} or {file: PATH}.")
+        if not self.folder:
+            return self.value
+
+        def substitute(match: re.Match[str]) -> str:
+            if match[0] == "$${":
+                return "${"
+            if not match[1]:
+                raise Problem(f'{self.place}: "{name}" has a ${{ that is not of the form ${{VARIABLE}}',
+                              hint="Variables have no defaults here. Write $${ for these two characters.")
+            if not os.environ.get(match[1]):
+                raise Problem(f"{self.place}: the variable {match[1]} is not set, or is empty")
+            return quote(match.string[:match.start()], os.environ[match[1]])
+
+        text = REFERENCE.sub(substitute, self.value)
+        return text if text == self.value else Hidden(text)
+
+    def to_json(self, name: str) -> Any:  # noqa: ANN401
+        if isinstance(self.value, list):
+            return [item.to_json(name) for item in self.value]
+        if isinstance(self.value, dict):
+            return {key: node.to_json(key) for key, node in self.value.items()}
+        text = self.to_text(name)
+        if self.is_plain and text.lower() in CONSTANTS:
+            return CONSTANTS[text.lower()]
+        return json.loads(text) if self.is_plain and NUMBER.fullmatch(text) else text
+
+
+def wrap_json(value: object, place: str) -> Node:
+    if isinstance(value, dict):
+        return Node({key: wrap_json(member, place) for key, member in value.items()}, place)
+    if isinstance(value, list):
+        return Node([wrap_json(item, place) for item in value], place)
+    return Node(value, place) if isinstance(value, str) else Node(json.dumps(value), place, is_plain=True)
+
+
+class Converter:
+    """Turns PyYAML's nodes into ours. An alias counts each time that it is used."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self.size = 0
+
+    def locate(self, node: yaml.Node) -> str:
+        return f"{self.path.name}, line {node.start_mark.line + 1}"
+
+    def convert(self, node: yaml.Node, place: str, depth: int) -> Node:
+        self.size += 1 + (len(node.value) if isinstance(node, yaml.ScalarNode) else 1)
+        if self.size > MAX_SIZE:
+            raise Problem(f"{self.path.name} has more than 1 MB when its aliases are expanded")
+        if depth > MAX_DEPTH:
+            raise Problem(f"{place}: the values are nested too deeply")
+        if not node.tag.startswith("tag:yaml.org,2002:"):
+            raise Problem(f"{place}: a value that begins with ! needs quotes")
+        if isinstance(node, yaml.MappingNode):
+            return Node(self.convert_members(node, depth + 1), place, folder=self.path.parent)
+        if isinstance(node, yaml.SequenceNode):
+            return Node([self.convert(item, self.locate(item), depth + 1) for item in node.value], place)
+        # JSON writes a rare character as two escapes, which PyYAML doesn't join.
+        text = node.value.encode("utf-16", "surrogatepass").decode("utf-16", "replace")
+        if "\0" in text:
+            raise Problem(f"{place}: a value has the character U+0000")
+        return Node(text, place, isinstance(node, yaml.ScalarNode) and node.style is None, self.path.parent)
+
+    def convert_members(self, mapping: yaml.MappingNode, depth: int) -> dict[str, Node]:
+        members: dict[str, Node] = {}
+        merged: dict[str, Node] = {}
+        for key_node, value_node in mapping.value:
+            place = self.locate(key_node)
+            key, node = self.convert(key_node, place, depth).value, self.convert(value_node, place, depth)
+            # Such a key is a mistyped pair, and may have a secret.
+            if not isinstance(key, str) or re.match(r'[^"]*[=:]', key):
+                raise Problem(f"{place}: the key is not a name", hint='Write "key: value", with a space.')
+            if key in members:
+                raise Problem(f'{place}: the key "{key}" is given twice', f"The first is at {members[key].place}.")
+            if key == "<<":
+                for base in node.value if isinstance(node.value, list) else [node]:
+                    merged = base.get_members(key) | merged
+            else:
+                members[key] = node
+        return merged | members
+
+
+def describe_syntax_error(error: yaml.MarkedYAMLError, name: str) -> Problem:
+    """PyYAML's own message quotes the line."""
+    mark = error.problem_mark or error.context_mark
+    place = f"{name}, line {mark.line + 1}, column {mark.column + 1}" if mark else name
+    found = ", ".join(filter(None, (error.context, error.problem)))
+    hint = next(hint for word, hint in SYNTAX_HINTS.items() if word in found)
+    return Problem(f"{place}: " + re.sub(r""",? (but (found|got) )?['"].*""", "", found), hint=hint)
+
+
+def is_json(text: str) -> bool:
+    try:
+        json.loads(text)
+    except ValueError:
+        return False
+    return True
+
+
+def parse_document(text: str, path: Path) -> Node:
+    try:
+        # JSON may be indented with tabs, and has none in its strings.
+        root = yaml.compose(text.replace("\t", " ") if is_json(text) else text, yaml.BaseLoader)
+    except yaml.MarkedYAMLError as error:
+        raise describe_syntax_error(error, path.name) from None
+    except yaml.reader.ReaderError as error:
+        line = text.count("\n", 0, error.position) + 1
+        raise Problem(f"{path.name}, line {line}: a character is not allowed", hint="Save the file in UTF-8.") from None
+    except RecursionError:
+        raise Problem(f"{path.name}: the values are nested too deeply") from None
+    if not isinstance(root, yaml.MappingNode):
+        raise Problem(f"{path.name} has no keys", hint='Begin the file with a line such as "name: shop".')
+    return Converter(path).convert(root, path.name, 0)
+
+
+def read_document(path: Path) -> Node:
+    try:
+        text = read_text(path)
+    except Problem as problem:
+        raise Problem(f"the file that RELAY_CONFIG_FILE names {problem.message}") from None
+    return parse_document(text + "\n", path)

@@ -1,0 +1,182 @@
+"""What a change does to a pipeline, and which changes need the user's permission.
+
+The permission is a code that is made from the objections. So it allows what the user has read, and no later slip.
+"""
+import hashlib
+import math
+import re
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from .options import Options
+from .problems import Problem
+
+# These options of a table decide on topics, keys and partitions, and kafka.pipeline_tables doesn't show them.
+ROUTING = "route", "partition_by"
+OUTBOX_ROUTING = "topic", "topic_rules", "route_by", "key", "key_format", "partition"
+
+# The extension knows which options change the bytes of keys, and says so in these warnings.
+NEW_KEYS = re.compile("has a new key|sent to other partitions|have other bytes")
+
+SplitPattern = Callable[[str], list[str]]
+
+
+@dataclass(frozen=True)
+class Column:
+    sent_as: str
+    mask: Any = None
+    decided_by: str = "default"
+    pattern: str | None = None
+
+    def measure_exposure(self) -> float:
+        if self.sent_as == "truncate":
+            return 2 + float(self.mask["truncate"])
+        return {"clear": math.inf, "hash": 1}.get(self.sent_as, 0)
+
+    def __str__(self) -> str:
+        if self.sent_as == "truncate":
+            return f"truncated to {self.mask['truncate']}"
+        return {"clear": "in clear", "hash": "hashed", "replace": "replaced", "omit": "omitted"}[self.sent_as]
+
+
+@dataclass
+class Table:
+    topic: str | None
+    key: list[str] | None
+    filter: str | None
+    columns: dict[str, Column] = field(default_factory=dict)
+
+
+@dataclass
+class State:
+    """A pipeline as the extension's views show it."""
+
+    options: Options = field(default_factory=dict)
+    tables: dict[str, Table] = field(default_factory=dict)
+    table_options: dict[str, Options] = field(default_factory=dict)
+    kept_masks: dict[str, list[str]] = field(default_factory=dict)
+    snapshots: set[str] = field(default_factory=set)
+    warnings: dict[str, tuple[str, str]] = field(default_factory=dict)  # kind and reason, by the version of the row
+
+    def list_new_warnings(self, before: "State") -> list[tuple[str, str]]:
+        return sorted(warning for version, warning in self.warnings.items() if version not in before.warnings)
+
+
+@dataclass(frozen=True)
+class Objection:
+    text: str
+    is_about_new_rule: bool = False  # "apply" may find it only when the relay has copied new tables
+
+
+def list_rules(options: Options, name: str) -> list[Options]:
+    rules = options.get(name)
+    return [rule for rule in rules if isinstance(rule, dict)] if isinstance(rules, list) else []
+
+
+def list_hiding_patterns(options: Options) -> list[str]:
+    return [rule.get("pattern", "") for rule in list_rules(options, "column_rules") if rule.get("mask") != "none"]
+
+
+def list_table_rule_hidings(options: Options) -> Iterator[tuple[str, str, Any]]:
+    """Yields the pattern, the name and the value of each thing that table_rules hide."""
+    for rule in list_rules(options, "table_rules"):
+        given = rule.get("options") or {}
+        for column, mask in (given.get("mask") or {}).items():
+            yield rule["pattern"], f'the mask of column "{column}"', mask
+        for name in ("columns", "where"):
+            if given.get(name) is not None:
+                yield rule["pattern"], f'the option "{name}"', given[name]
+
+
+def list_alternatives(patterns: str | list[str] | None, split: SplitPattern) -> list[str]:
+    return [part for pattern in ([patterns] if isinstance(patterns, str) else patterns or [])
+            for part in split(pattern) if part]
+
+
+def object_to_exclude(before: str | list[str] | None, after: str | list[str] | None, split: SplitPattern) -> list[str]:
+    """The text decides, because the relay has no copies of excluded tables, and more such tables may come."""
+    remaining = list_alternatives(after, split)
+    return [f'"exclude" no longer has "{part}"' for part in list_alternatives(before, split) if part not in remaining]
+
+
+def is_allowed_by_name(name: str, old: Column, new: Column, before: State, after: State, table: str) -> bool:
+    """Has the user added something that reveals the column, while all that has hidden it is still there?"""
+    if old.decided_by == "columns":
+        listed = after.table_options.get(table, {}).get("columns")
+        return isinstance(listed, list) and name in listed
+    rules = list_rules(before.options, "column_rules")
+    return (old.decided_by == new.decided_by == "column_rules" and old.pattern in list_hiding_patterns(after.options)
+            and new.pattern not in [rule["pattern"] for rule in rules])
+
+
+def list_routing(options: Options) -> Options:
+    outbox = options.get("outbox") or {}
+    return {name: options.get(name) for name in ROUTING} | {f"outbox.{n}": outbox.get(n) for n in OUTBOX_ROUTING}
+
+
+def object_to_table(table: str, before: State, after: State) -> Iterator[str]:
+    old, new = before.tables[table], after.tables.get(table)
+    if new is None:
+        yield f"table {table} would no longer be sent"
+        return
+    if old.topic != new.topic:
+        yield f"table {table} would go to {new.topic or 'the topics of an outbox'} instead of {old.topic or 'these'}"
+    if old.key != new.key:
+        yield f"table {table} would have the key ({', '.join(new.key or [])}) instead of ({', '.join(old.key or [])})"
+    routing = list_routing(after.table_options.get(table, {}))
+    for name, value in list_routing(before.table_options.get(table, {})).items():
+        if value != routing[name]:
+            yield f'table {table} would have other topics, keys or partitions, because of "{name}"'
+    if old.filter and old.filter != new.filter:
+        yield f'table {table} would be sent {"with another" if new.filter else "without its"} "where"'
+    for name, was in old.columns.items():
+        now = new.columns.get(name, was)
+        if name in (old.key or []) and str(now) != str(was):
+            yield f'column "{name}" of the key of table {table} would be {now} instead of {was}'
+        elif (now.measure_exposure() > was.measure_exposure()
+              and not is_allowed_by_name(name, was, now, before, after, table)):
+            yield f'column "{name}" of table {table} would be sent {now} instead of {was}'
+
+
+def object_to_lost_rules(before: State, after: State) -> Iterator[str]:
+    """The columns show whether a rule is missed today. These rules are for columns and tables that come later."""
+    used = {column.pattern for table in before.tables.values() for column in table.columns.values()}
+    for pattern in list_hiding_patterns(before.options):
+        if pattern not in list_hiding_patterns(after.options) and (pattern == ".*" or pattern not in used):
+            yield f'"column_rules" no longer hides later columns that match "{pattern}"'
+    remaining = list(list_table_rule_hidings(after.options))
+    for pattern, what, value in list_table_rule_hidings(before.options):
+        if (pattern, what, value) not in remaining:
+            yield f'"table_rules" no longer gives {what} to later tables that match "{pattern}"'
+
+
+def object_to_change(before: State, after: State, split: SplitPattern) -> list[str]:
+    return [*(text for table in before.tables for text in object_to_table(table, before, after)),
+            *(reason for _, reason in after.list_new_warnings(before) if NEW_KEYS.search(reason)),
+            *object_to_lost_rules(before, after),
+            *object_to_exclude(before.options.get("exclude"), after.options.get("exclude"), split)]
+
+
+def make_code(objections: Iterable[Objection]) -> str:
+    return hashlib.sha256("\n".join(sorted({each.text for each in objections})).encode()).hexdigest()[:8]
+
+
+class Permission:
+    def __init__(self, codes: Collection[str]) -> None:
+        self.codes = codes
+        self.granted: set[Objection] = set()
+
+    def judge(self, objections: Sequence[Objection]) -> list[Problem]:
+        """Returns the refusal, unless the codes allow all these objections."""
+        groups = [group for kind in (False, True)
+                  if (group := [each for each in objections if each.is_about_new_rule == kind])]
+        for group in groups:
+            if make_code(group) in self.codes:
+                self.granted.update(group)
+        if self.granted.issuperset(objections):
+            return []
+        return [Problem("the file has changes that need your permission",
+                        "\n".join(dict.fromkeys(each.text for each in objections)),
+                        "Correct the file. If you want these changes, run: kafka-relay apply --allow "
+                        + ",".join(map(make_code, groups)))]

@@ -1,0 +1,297 @@
+"""Makes a pipeline agree with its settings."""
+import json
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from .guards import Column, State, Table
+from .options import (NOT_ALTERED, UNSET, Options, drop_nulls, find_changes, find_table_changes,
+                      list_differing_defaults, make_resets, merge, omit, qualify_tables, show)
+from .problems import Problem, format_message, log
+from .session import Session
+from .settings import Pipeline, Settings
+
+# The keys of the memory, by the variables of the first version
+OPTIONS, CONNECTOR = "RELAY_OPTIONS", "RELAY_CONNECTOR"
+FACTS = OPTIONS, CONNECTOR, "options_from_file", "held"
+
+OWN_NAMES = re.compile(r"transactional ids|topic .*[.]progress")
+
+
+@dataclass
+class CheckRow:
+    item: str
+    state: str
+    found: str
+    hint: str | None
+
+    def __str__(self) -> str:
+        return f"{self.item}: {self.found}" + (f"\n{self.hint}" if self.hint else "")
+
+
+def read_state(session: Session, name: str) -> State:
+    state = State(session.fetch("SELECT options FROM kafka.pipeline WHERE name = %s", name) or {})
+    for table, *facts in session.run(
+            'SELECT "table"::text, topic, key, filter FROM kafka.pipeline_tables WHERE pipeline = %s ORDER BY 1', name):
+        state.tables[table] = Table(*facts)
+    for table, column, *facts in session.run('SELECT "table"::text, "column", sent_as, mask, decided_by, pattern '
+                                             "FROM kafka.pipeline_columns WHERE pipeline = %s", name):
+        if table in state.tables:
+            state.tables[table].columns[column] = Column(*facts)
+    for table, options, kept in session.run(
+            'SELECT "table"::text, t.options, kept_hidden FROM kafka.pipeline_table t '
+            "JOIN kafka.pipeline USING (pipeline_id) WHERE name = %s AND dropped_at IS NULL ORDER BY 1", name):
+        state.table_options[table] = options
+        state.kept_masks[table] = [column for column in kept or {} if column in options.get("mask", {})]
+    state.snapshots = set(session.fetch_list(
+        'SELECT "table"::regclass::text FROM kafka.snapshot JOIN kafka.pipeline USING (pipeline_id) '
+        "WHERE name = %s AND finished_at IS NULL AND NOT cancelled", name))
+    state.warnings = {version: (kind, reason) for version, kind, reason in session.run(
+        "SELECT w.ctid::text, kind, reason FROM kafka.warning w JOIN kafka.pipeline USING (pipeline_id) "
+        "WHERE name = %s", name)}
+    return state
+
+
+class PipelineStep:
+    def __init__(self, session: Session, settings: Settings, wanted: Pipeline) -> None:
+        self.session, self.wanted, self.name, self.is_file = session, wanted, wanted.name, settings.is_file
+        self.is_main = wanted.name == settings.relay.name
+        self.first_options: Options = {}  # of a connector, only for create_pipeline()
+        is_own = session.fetch("SELECT rolsuper FROM kafka.pipeline JOIN pg_roles r ON r.oid = owner WHERE name = %s",
+                               self.name)
+
+        # The patterns would give all copies to the pipeline of another role.
+        if is_own is False:
+            raise Problem(f'pipeline "{self.name}" belongs to a role that is not a superuser',
+                          hint=f"Set another {'name' if self.is_file else 'RELAY_NAME'}, or drop that pipeline.")
+        self.exists = bool(is_own)
+        memory = session.recall()
+        memory = memory if self.is_main else memory.get("pipelines", {}).get(self.name, {})
+        self.memory: Options = {key: memory.get(key) if self.exists else None for key in FACTS}
+        if self.exists and wanted.connector and self.memory[CONNECTOR] is None:
+            setting = '"connector"' if self.is_file else CONNECTOR
+            raise Problem(f'pipeline "{self.name}" was created without {setting}',
+                          hint=f"Remove {setting}, or drop the pipeline.")
+
+    @property
+    def options(self) -> Options:
+        return drop_nulls(merge(self.wanted.defaults, merge(self.memory[CONNECTOR] or {}, self.wanted.given)))
+
+    @property
+    def earlier(self) -> Options:
+        # Version 1.4 has remembered the names without their schema.
+        return qualify_tables(self.memory[OPTIONS] or {}, OPTIONS)
+
+    def remember(self, facts: Options) -> None:
+        if self.is_main:
+            self.session.remember(self.memory | facts)
+        else:
+            others = self.session.recall().get("pipelines", {})
+            self.session.remember({"pipelines": others | {self.name: drop_nulls(self.memory | facts)}})
+
+    def remember_options(self) -> None:
+        self.remember({OPTIONS: self.options, "options_from_file": self.is_file or None, "held": None})
+
+    def locate(self, message: str) -> str:
+        """Returns the place in the file of the key that a message of the extension names."""
+        nodes = list(self.wanted.node.walk())
+        table = next((node for key, node in nodes if key and f"table public.{key} " in message
+                      or "." in key and f"table {key} " in message), None)
+        nodes = [*(table.walk() if table else ()), *nodes]
+        names = re.findall(r'"([^"]+)"', re.sub(r'pipeline "[^"]*"', "", message))
+        return next((node for name in names for key, node in nodes if key == name), table or self.wanted.node).place
+
+    def run_check(self, options: Options) -> list[CheckRow]:
+        return [CheckRow(*row) for row in self.session.run(
+            "SELECT * FROM kafka.check('events', %s, options => %s)", self.name, options)]
+
+    def find_lacks(self, rows: list[CheckRow], is_heir: Callable[[], bool]) -> list[Problem]:
+        """A pipeline that continues a lost one gets that one's transactional ids and progress topic.
+
+        So it needs no ACLs for new ones. Nor may the log propose to grant the lost ones, which on a clone of the source
+        are those of production.
+        """
+        lacks = [f"{self.locate(row.found)}: {row}" if self.is_file and row.item == "options" else str(row)
+                 for row in rows if row.state == "missing" and not (OWN_NAMES.fullmatch(row.item) and is_heir())]
+        return [Problem(f'pipeline "{self.name}" could not start', "\n".join(lacks))] if lacks else []
+
+    def is_heir(self) -> bool:
+        return bool(self.session.run(
+            "SELECT 1 FROM kafka.relay_heir h WHERE name = %s AND kafka.relay_awaits(h)", self.name))
+
+    def choose_early_options(self) -> Options:
+        """Returns what can be checked without tables. The user's options alone may need those of the connector."""
+        return {} if self.wanted.connector else omit(self.options, ["tables", "continue_source", "start_slot"])
+
+    def translate_connector(self) -> str:
+        """Returns the translation with its notes.
+
+        A connector is translated once, because the result depends on its slot and tables. The pipeline keeps that
+        result when the setting is removed.
+        """
+        script = self.session.fetch_list("SELECT kafka.from_debezium(%s, 'events')", self.wanted.connector)
+        call = re.search(r"(\$json\d*\$)(.*)\1\);$", script[-1], re.DOTALL)
+        if not call:
+            raise Problem(f'the connector of pipeline "{self.name}" could not be translated', "\n".join(script))
+        translated = json.loads(call[2])
+        lasting = omit(translated, ["start_slot", "continue_source"])
+
+        # A lost pipeline has taken over already, and the new one inherits its position. The connector's slot may be
+        # gone by now, which would make the translation ask for snapshots.
+        if ("start_slot" in translated or "continue_source" not in self.wanted.given) and self.session.run(
+                "SELECT 1 FROM kafka.relay_list_lost(%s, 'pipeline') WHERE is_current AND note ? 'continue_source'",
+                self.name):
+            translated = lasting = lasting | {"snapshot": "none"}
+        self.memory[CONNECTOR] = lasting
+        self.first_options = omit(translated, lasting)
+        return "\n".join([*(line for line in script if line.startswith("--")), json.dumps(translated)])
+
+    def create(self) -> None:
+        """The memory comes first, because the call can't be a part of its transaction."""
+        self.remember_options()
+        self.session.run("CALL kafka.create_pipeline(%s, 'events', options => %s)", self.name,
+                         self.first_options | self.options)
+
+    def find_table(self, name: str) -> str | None:
+        found: str | None = self.session.fetch("SELECT to_regclass(%s)::text", name)
+        return found
+
+    def list_tables(self) -> list[tuple[str, Options, Options | None]]:
+        """Returns each table's name with its earlier and its wanted options. Those that have left come first."""
+        earlier, wanted = self.earlier.get("tables", {}), self.options.get("tables", {})
+        if not isinstance(wanted, dict):
+            raise Problem(f'{self.wanted.node.place}: "tables" must have the name of each table with its options')
+        return [(name, earlier.get(name, {}), wanted.get(name)) for name in [*omit(earlier, wanted), *wanted]]
+
+    def find_changes(self, before: State) -> Options:
+        earlier, wanted = omit(self.earlier, NOT_ALTERED), omit(self.options, NOT_ALTERED)
+        held: Options = self.memory["held"] or {}
+        if not self.is_file:
+            return held | (make_resets(earlier) | wanted if self.earlier != self.options else {})
+        return held | find_changes(earlier, wanted, UNSET | before.options | held)
+
+    def find_table_changes(self, table: str, earlier: Options, wanted: Options, state: State) -> Options:
+        if not self.is_file:
+            return make_resets(earlier) | wanted
+        columns = state.tables[table].columns if table in state.tables else {}
+        return find_table_changes(earlier, wanted, state.table_options.get(table, {}), state.kept_masks.get(table, []),
+                                  columns)
+
+    def alter(self, before: State, awaits_tables: bool = False) -> list[str]:
+        """Changes the options, and returns a line for each. The caller provides the transaction.
+
+        The pipeline gets its patterns together with the options of tables. So a table that a new pattern adds is never
+        sent without its masks. Until its copy has arrived, this step fails.
+        """
+        if not self.is_file and self.earlier == self.options and not self.memory["held"]:
+            return []
+        changes = self.find_changes(before)
+        if changes:
+            self.session.run("SELECT kafka.alter_pipeline(%s, %s)", self.name, changes)
+        lines = [f"{key}: {show(value)}" for key, value in changes.items()]
+        state = read_state(self.session, self.name) if changes else before
+        has_new_patterns = "include" in changes or "exclude" in changes
+        for name, earlier, wanted in self.list_tables():
+            table = self.find_table(name)
+
+            # A file may go on naming a table that the source has dropped, unless new patterns could bring it back.
+            is_stale = self.is_file and wanted == earlier and (table is not None or not has_new_patterns)
+            if table not in state.tables and (wanted is None or is_stale):
+                continue
+            if table is None and awaits_tables:
+                continue
+            if table is None:
+                raise Problem(f"{self.wanted.node.place} names the table {name}, of which the relay has no copy",
+                              hint='If the source lacks the table, or the patterns don\'t match it, remove it from '
+                                   '"tables".')
+            changes = self.find_table_changes(table, earlier, wanted or {}, state)
+            lines += [f"{key} of table {table}: {show(value)}" for key, value in changes.items()]
+            self.alter_table(table, changes, state)
+        return lines
+
+    def alter_table(self, table: str, changes: Options, state: State) -> None:
+        # set_table() takes no empty "mask", and null would take the kept masks off too.
+        if self.is_file and changes.get("mask") == {}:
+            changes = omit(changes, ["mask"])
+            self.session.run("SELECT kafka.unmask(%s, %s::regclass, %s::text[])", self.name, table,
+                             list(omit(state.table_options[table]["mask"], state.kept_masks[table])))
+        if changes or not self.is_file:
+            self.session.run("SELECT kafka.set_table(%s, %s::regclass, %s)", self.name, table, changes)
+
+    def hold_back_new_tables(self, relay: Options, strays: list[str]) -> None:
+        """Keeps the tables that the relay is about to copy out of the pipeline, until alter() gives them their options.
+
+        relay: its row with the present patterns. strays: the sent tables that these patterns don't match
+        """
+        present = read_state(self.session, self.name).options
+        if self.memory["held"] or "include" not in present or (
+                (present["include"], present.get("exclude")) == (relay["include"], relay["exclude"])):
+            return
+        spared = f"(?!(?:{'|'.join(map(re.escape, strays))})$)" if strays else ""
+        new_tables = "|".join(filter(None, [f"(?!(?:{relay['include']})$).*", relay["exclude"]]))
+        own = present.get("exclude", [])
+        with self.session.transaction(), self.session.collect_warnings():
+            self.session.run("SELECT kafka.alter_pipeline(%s, %s)", self.name,
+                             {"exclude": [*([own] if isinstance(own, str) else own), f"{spared}(?:{new_tables})"]})
+            self.remember({"held": {"exclude": present.get("exclude")}})
+
+    def list_unwritten(self, state: State) -> list[str]:
+        """Returns the lines that the file needs to keep what the variables, or SQL, have chosen."""
+        given = merge(self.memory[CONNECTOR] or {}, self.wanted.given)
+        present = UNSET | state.options
+        lines = [f"{key}: {show(present.get(key))}" for key in
+                 list_differing_defaults(self.wanted.defaults, given, omit(self.earlier, NOT_ALTERED), present)
+                 if key not in ("include", "exclude") or key not in self.earlier]
+        for name, earlier, wanted in self.list_tables():
+            options = state.table_options.get(self.find_table(name) or "", {})
+            lines += [f"tables: {show({name: {key: options[key]}})}"
+                      for key in list_differing_defaults({}, wanted or {}, earlier, options)]
+        return lines
+
+    def list_set_by_sql(self, state: State) -> list[str]:
+        """Returns the options that the file doesn't have, or has with another value."""
+        wanted = self.options
+        lines = [f"{key}: {show(value)}" for key, value in state.options.items()
+                 if value != wanted.get(key, UNSET.get(key)) and key != "continue_source"]
+        of_tables = {self.find_table(name): options for name, options in wanted.get("tables", {}).items()}
+        for table, options in state.table_options.items():
+            given = of_tables.get(table, {})
+            lines += [f"{key} of table {table}: {show(value)}" for key, value in omit(options, ["mask"]).items()
+                      if value != given.get(key)]
+            lines += [f'{"kept mask" if column in state.kept_masks[table] else "mask"} of column "{column}" of table '
+                      f"{table}: {show(mask)}" for column, mask in options.get("mask", {}).items()
+                      if mask != (given.get("mask") or {}).get(column)]
+        return lines
+
+    def has_failed(self) -> bool:
+        return bool(self.session.fetch("SELECT state = 'failed' FROM kafka.pipelines WHERE pipeline = %s", self.name))
+
+    def awaits_offset(self) -> bool:
+        return bool(self.session.run("SELECT 1 FROM kafka.takeover JOIN kafka.pipeline USING (pipeline_id) "
+                                     "WHERE name = %s AND start_lsn = '0/0'", self.name))
+
+    def check_takeover(self) -> list[Problem]:
+        rows = self.run_check({})
+        log_ending_messages(rows)
+        of_keys = [row for row in rows if row.item.startswith("keys")]
+        return self.find_lacks(of_keys, self.is_heir) if self.wanted.offset else []
+
+    def finish(self) -> None:
+        # Whoever has corrected the cause of a failure applies the settings again. Other states need a decision.
+        if self.has_failed():
+            self.session.run("CALL kafka.resume(%s)", self.name)
+
+        # The start that has created the pipeline may have ended before it has noted the earliest offset.
+        self.session.run("SELECT kafka.relay_note_start(%s)", self.name)
+        if self.awaits_offset():
+            for problem in self.check_takeover():
+                raise problem
+            if self.wanted.offset:
+                self.session.run("SELECT kafka.alter_pipeline(%s, %s)", self.name, {"start_offset": self.wanted.offset})
+
+
+def log_ending_messages(rows: list[CheckRow]) -> None:
+    """Warns that the messages of a connector would end."""
+    for row in rows:
+        if row.item.startswith("messages in topic "):
+            log(format_message("WARNING", str(row)))

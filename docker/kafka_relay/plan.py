@@ -1,0 +1,139 @@
+"""kafka-relay plan: shows what "apply" would do, and changes nothing."""
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from functools import cached_property
+
+from .guards import Permission, State, Table
+from .pipeline import OWN_NAMES
+from .preview import SourceTable, create_stand_ins, list_source_tables
+from .problems import NoServer, Problem, format_message, raise_all
+from .scratch import open_scratch_session
+from .session import Session
+from .settings import Settings, read_login
+from .trial import Outcome, Trial
+from .volume import lend_access
+
+PRELOAD = "-c", "wal_level=logical", "-c", "shared_preload_libraries=transactional_kafka"
+
+
+def describe_new_table(name: str, table: Table) -> Iterator[str]:
+    yield f"+ table {name}, to {table.topic or 'the topics of an outbox'}"
+    by_form: dict[str, list[str]] = {}
+    for column, sent in table.columns.items():
+        by_form.setdefault(str(sent), []).append(column)
+    yield from (f"    {form}: {', '.join(columns)}" for form, columns in by_form.items())
+
+
+def describe_tables(before: State, after: State) -> Iterator[str]:
+    yield from (f"- table {name}" for name in before.tables if name not in after.tables)
+    for name, table in after.tables.items():
+        if name not in before.tables:
+            yield from describe_new_table(name, table)
+            continue
+        old = before.tables[name]
+        if table.topic != old.topic:
+            yield f"~ table {name}, to {table.topic or 'the topics of an outbox'}"
+        for column, now in table.columns.items():
+            was = old.columns.get(column, now)
+            if str(now) != str(was):
+                verb = "revealed" if now.measure_exposure() > was.measure_exposure() else "hidden"
+                yield f'~ column "{column}" of table {name} is {verb}: {now} instead of {was}'
+
+
+class Plan:
+    def __init__(self, session: Session, settings: Settings, conninfo: str) -> None:
+        self.session, self.settings, self.conninfo = session, settings, conninfo
+        self.trial = Trial(session, settings, conninfo)
+        self.warnings: list[Problem] = []
+
+    @cached_property
+    def source_tables(self) -> list[SourceTable] | None:
+        try:
+            return list_source_tables(self.conninfo, self.settings.relay) if self.trial.has_valid_relay else None
+        except Problem as problem:
+            self.warnings.append(problem)
+            return None
+
+    def add_tables(self) -> bool:
+        create_stand_ins(self.session, self.source_tables or [], self.settings.relay)
+        return self.source_tables is not None
+
+    def run(self) -> None:
+        if not self.trial.relay.row and self.trial.has_valid_relay:
+            with self.trial.note_problem():
+                self.warnings += self.trial.relay.check_source(self.conninfo)
+        self.trial.run(self.add_tables, shows_new=True)
+
+    def estimate_rows(self, name: str) -> str:
+        rows = next((table.rows for table in self.source_tables or [] if table.qualified == name), None)
+        return "an unknown number of rows" if rows is None else f"about {rows:,} rows"
+
+    def describe_pipeline(self, outcome: Outcome) -> Iterator[str]:
+        step, before, after = outcome.step, outcome.before, outcome.after
+        if outcome.is_heir:
+            yield "+ it continues the lost pipeline of this name"
+        elif not step.exists:
+            yield "+ it takes over from its connector" if step.wanted.connector else "+ it is created"
+        elif step.has_failed():
+            yield "~ it is resumed"
+        if step.exists and step.wanted.offset and step.awaits_offset():
+            yield "~ it begins at the connector's offset"
+        yield from (f"~ {line}" for line in outcome.changes)
+        if after:
+            yield from describe_tables(before, after)
+            joined = set(after.tables) - set(before.tables) if after.options.get("snapshot") == "initial" else set()
+            for name in sorted((after.snapshots - before.snapshots | joined) & set(after.tables)):
+                yield f"+ snapshot of table {name}, {self.estimate_rows(name)}"
+            if step.exists:
+                yield from (f"! warning {kind}: {reason}" for kind, reason in after.list_new_warnings(before))
+        yield from (f"+ {row.item}" for row in outcome.rows
+                    if row.found == "it will be created" and not OWN_NAMES.fullmatch(row.item))
+        yield from (f"= set by SQL, and stays: {line}" for line in outcome.set_by_sql)
+
+    def list_warnings(self, outcome: Outcome) -> Iterator[Problem]:
+        yield from outcome.warnings
+        if not outcome.step.exists:
+            yield from (Problem(f'pipeline "{outcome.step.name}", {row.item}: {row.found}', hint=row.hint)
+                        for row in outcome.rows if row.state == "warning" and row.item.startswith(("table", "topic"))
+                        or row.item.startswith("option "))
+
+    def print(self) -> None:
+        trial = self.trial
+        sections = {
+            f'relay "{self.settings.relay.name}"': [
+                *([] if trial.relay.row else ["+ it is created"]), *trial.relay.list_changes(),
+                *(f"= set by SQL, and stays: {line}" for line in trial.relay.list_set_by_sql())],
+            "kafka": [*trial.cluster.list_changes(),
+                      *(f"= set by SQL, and stays: {name}" for name in trial.cluster.list_set_by_sql())],
+        }
+        for outcome in trial.outcomes:
+            sections[f'pipeline "{outcome.step.name}"'] = list(self.describe_pipeline(outcome))
+            self.warnings += self.list_warnings(outcome)
+        sections |= {f'pipeline "{name}"': ["= the file lacks it, and it stays"] for name in trial.unnamed}
+        for title, lines in sections.items():
+            if lines:
+                print(title, *lines, sep="\n  ")
+        if not trial.problems and all(line[0] == "=" for lines in sections.values() for line in lines):
+            print("Nothing would change.")
+        for warning in self.warnings:
+            print(format_message("WARNING", warning.message, warning.detail, warning.hint))
+
+
+def open_session(stack: ExitStack, arguments: Sequence[str]) -> Session:
+    try:
+        session = stack.enter_context(Session(read_login()))
+        if session.has_extension():
+            return session
+    except NoServer:
+        pass
+    print("No relay runs here, so this is the plan for an empty volume.")
+    return stack.enter_context(open_scratch_session([*PRELOAD, *arguments]))
+
+
+def show_plan(settings: Settings, permission: Permission, arguments: Sequence[str]) -> None:
+    """Raises what would make "apply" fail. arguments: those of a temporary server"""
+    with ExitStack() as stack:
+        plan = Plan(open_session(stack, arguments), settings, stack.enter_context(lend_access(settings)))
+        plan.run()
+        plan.print()
+        raise_all(plan.trial.problems + (permission.judge(plan.trial.objections) if settings.is_file else []))

@@ -1,0 +1,69 @@
+"""Errors, and their form in the log. No message may quote a value that could be a secret."""
+import difflib
+import sys
+from collections.abc import Iterable, Sequence
+
+
+def format_message(severity: str, message: str, detail: str | None = None, hint: str | None = None) -> str:
+    parts = (severity, message), ("DETAIL", detail), ("HINT", hint)
+    return "\n".join(f"{label}:  {text}" for label, text in parts if text)
+
+
+def log(text: str) -> None:
+    print(text, file=sys.stderr, flush=True)
+
+
+def say(text: str) -> None:
+    log(f"kafka-relay: {text}")
+
+
+class Problem(Exception):
+    """Keeps the settings from being applied. The server starts nevertheless."""
+
+    status = 3
+
+    def __init__(self, message: str, detail: str | None = None, hint: str | None = None) -> None:
+        super().__init__(message)
+        self.message, self.detail, self.hint = message, detail, hint
+
+    def __str__(self) -> str:
+        return format_message("ERROR", self.message, self.detail, self.hint)
+
+    def at(self, place: str) -> "Problem":
+        return Problem(f"{place}: {self.message}", self.detail, self.hint)
+
+
+class Problems(Problem):
+    """Several problems, so that the user can correct all at once."""
+
+    def __init__(self, problems: Sequence[Problem]) -> None:
+        super().__init__(problems[0].message)
+        self.problems = problems
+
+    def __str__(self) -> str:
+        return "\n".join(dict.fromkeys(map(str, self.problems)))
+
+
+class BadUsage(Problem):
+    """A wrong command or variable. Without a file, the container doesn't start."""
+
+    status = 1
+
+    def __str__(self) -> str:
+        return f"kafka-relay: {self.message}"
+
+
+class NoServer(Problem):
+    status = 2
+
+
+def raise_all(problems: Sequence[Problem]) -> None:
+    if problems:
+        raise Problems(problems)
+
+
+def refuse_key(place: str, key: str, known: Iterable[str]) -> Problem:
+    names = list(known)
+    likely = difflib.get_close_matches(key.lower(), names, n=1)
+    hint = f'Perhaps you meant "{likely[0]}".' if likely else f"The keys here are: {', '.join(names)}."
+    return Problem(f'{place}: unrecognized key "{key}"', hint=hint)

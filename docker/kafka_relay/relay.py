@@ -1,0 +1,178 @@
+"""Makes the relay agree with the settings for the source."""
+import re
+
+from .guards import Objection, object_to_exclude
+from .options import Options, find_changes, list_differing_defaults, make_resets, omit, show
+from .problems import Problem, refuse_key
+from .session import Session, SqlProblem
+from .settings import FILE_RELAY_DEFAULTS, SOURCE_KEYS, Relay, Settings
+from .texts import add_parameter
+from .volume import CERTIFICATES, PASSFILE
+
+# What the extension does without these options
+UNSET: Options = {"event_triggers": True, "set_replica_identity": False, "store": True, "confirm": "disk"}
+
+READ_ONLY = "25006"
+
+READ_RELAY = """
+SELECT to_jsonb(r), (SELECT subconninfo FROM pg_subscription WHERE subname = 'kafka_relay_' || r.name
+    AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database()))
+FROM kafka.relay r"""
+
+# A renamed table has kept its copy although its name may not match.
+LIST_UNMATCHED = """
+SELECT DISTINCT "table"::text, name
+FROM kafka.pipeline_tables JOIN pg_class c ON c.oid = coalesce(pg_partition_root("table"), "table")
+    JOIN pg_namespace n ON n.oid = relnamespace, concat(nspname, '.', relname) name
+WHERE name !~* ('^(?:' || %s || ')$') OR name ~* ('^(?:' || nullif(%s, '') || ')$') ORDER BY 1"""
+
+
+def print_script(session: Session, relay: Relay, role: str, options: Options) -> str:
+    return str(session.fetch("SELECT kafka.prepare_source_sql(%s, %s, %s, %s, %s)", relay.name, role, relay.include,
+                             relay.exclude, options))
+
+
+def check_options(session: Session, relay: Relay) -> list[Problem]:
+    """The extension's error quotes the options, so each name is first tried without its value."""
+    def find_error(options: Options) -> Problem | None:
+        try:
+            with session.transaction():
+                print_script(session, relay, "relay", options)
+        except SqlProblem as problem:
+            return problem
+        return None
+
+    if error := find_error({}):
+        return [error.at(relay.node.place)]
+    problems = []
+    for key, value in relay.given.items():
+        place = relay.node.get_members("source")[key].place
+        if error := find_error({key: None}):
+            problems.append(refuse_key(place, key, [*SOURCE_KEYS, *re.findall(r'"(\w+)"', error.hint or "")]))
+        elif error := find_error({key: value}):
+            problems.append(error.at(place))
+    return problems
+
+
+class RelayStep:
+    def __init__(self, session: Session, settings: Settings) -> None:
+        self.session, self.settings, self.wanted = session, settings, settings.relay
+        self.conninfo = settings.url
+        if settings.access.password:
+            self.conninfo = add_parameter(self.conninfo, "passfile", PASSFILE)
+
+        # A file may get its CA after the server's start, which is too late for PGSSLROOTCERT.
+        if settings.is_file and settings.access.ca and "sslrootcert" not in settings.url:
+            self.conninfo = add_parameter(self.conninfo, "sslrootcert", CERTIFICATES)
+        self.row: Options
+        self.row, self.present_conninfo = next(iter(session.run(READ_RELAY)), ({}, None))
+        self.present = UNSET | self.row.get("options", {}) | self.row
+        self.memory = session.recall() if self.row else {}
+
+        # Only create_relay() takes "adopt".
+        self.options = omit(self.wanted.options, ["adopt"])
+
+    def check_identity(self) -> None:
+        name = self.row.get("name")
+        if self.row and not self.row["created"]:
+            raise Problem(f'an earlier start was interrupted, and relay "{name}" is still being removed',
+                          self.session.fetch("SELECT concat_ws(E'\\n', 'Its state is ' || state || '.', reason, hint) "
+                                             "FROM kafka.relays"))
+        if self.row and name != self.wanted.name:
+            setting, remedy = (('"name"', f'Write "name: {name}"') if self.settings.is_file
+                               else ("RELAY_NAME", f"Set RELAY_NAME={name}"))
+            raise Problem(f'this database has the relay "{name}", but {setting} is "{self.wanted.name}"',
+                          hint=f"{remedy}. A relay can't be renamed.")
+
+    def changes_patterns(self) -> bool:
+        return bool(self.row) and (self.row["include"], self.row["exclude"] or "") != (
+            self.wanted.include, self.wanted.exclude)
+
+    def expects_tables(self) -> bool:
+        return not self.row or self.row["unfinished"] or self.changes_patterns()
+
+    def find_changes(self) -> Options:
+        earlier = self.memory.get("options_of_relay", {})
+        wanted = {key: UNSET.get(key) for key in earlier} | self.options
+        if self.settings.is_file:
+            return find_changes(earlier, wanted, self.present)
+        return {key: value for key, value in wanted.items() if value != self.present.get(key)}
+
+    def list_changes(self) -> list[str]:
+        if not self.row:
+            return [f"+ {key}: {show(value)}" for key, value in self.wanted.options.items()]
+        patterns = {"include": self.wanted.include, "exclude": self.wanted.exclude or None}
+        changes = {key: value for key, value in patterns.items() if value != self.row[key]} | self.find_changes()
+        return ["~ url"] * (self.conninfo != self.present_conninfo) + [
+            f"~ {key}: {show(value)}" for key, value in changes.items()]
+
+    def list_set_by_sql(self) -> list[str]:
+        wanted = omit(UNSET | make_resets(self.row["options"]) | self.options, self.find_changes()) if self.row else {}
+        return [f"{key}: {show(self.present.get(key))}" for key, value in wanted.items()
+                if value != self.present.get(key)]
+
+    def list_unwritten(self) -> list[str]:
+        """Returns the lines that the file needs to keep what the variables have set."""
+        present = self.present | {"adopt": self.memory.get("adopt", False)}
+        earlier = [key for key in self.memory.get("options_of_relay", {}) if present.get(key) != UNSET.get(key)]
+        return [f"{key}: {show(present.get(key))}"
+                for key in list_differing_defaults(FILE_RELAY_DEFAULTS, self.wanted.given, earlier, present)]
+
+    def list_unmatched(self, include: str, exclude: str | None) -> dict[str, str]:
+        """Returns the sent tables that these patterns don't want, each with the name that patterns see."""
+        return dict(self.session.run(LIST_UNMATCHED, include, exclude))
+
+    def list_objections(self) -> list[Objection]:
+        texts = []
+        if self.changes_patterns():
+            texts += [f"table {table} would no longer be sent"
+                      for table in self.list_unmatched(self.wanted.include, self.wanted.exclude)]
+            texts += object_to_exclude(self.row["exclude"], self.wanted.exclude, self.session.split_pattern)
+        return [Objection(f"source: {text}") for text in texts]
+
+    def object_to_url(self, conninfo: str) -> list[Objection]:
+        """alter_relay() would install the relay's objects in whichever database the string names."""
+        if (not self.row or self.row["released"] or self.conninfo == self.present_conninfo
+                or "login" in self.options or self.finds_relay(conninfo)):
+            return []
+        return [Objection('source: "url" leads to a database that this relay has not followed')]
+
+    def finds_relay(self, conninfo: str) -> bool:
+        with self.session.transaction():
+            return bool(self.session.fetch("SELECT kafka.relay_finds_lost(%s, %s)", self.wanted.name, conninfo))
+
+    def will_adopt(self, conninfo: str) -> bool:
+        return not self.row and self.wanted.options.get("adopt") is True and self.finds_relay(conninfo)
+
+    def call_create(self, session: Session, conninfo: str) -> None:
+        session.run("CALL kafka.create_relay(%s, %s, options => %s, include => %s, exclude => %s)", self.wanted.name,
+                    conninfo, self.wanted.options, self.wanted.include, self.wanted.exclude or None)
+
+    def check_source(self, conninfo: str) -> list[Problem]:
+        """Returns the source's warnings, or raises what it lacks.
+
+        create_relay() checks the source, and stores its own row before it creates anything there. So in a session
+        that can't write, the call ends just after its checks.
+        """
+        with Session(self.session.login) as session, session.collect_warnings() as warnings:
+            session.run("SET default_transaction_read_only = on")
+            try:
+                self.call_create(session, conninfo)
+            except SqlProblem as problem:
+                if problem.sqlstate != READ_ONLY:
+                    raise
+        return warnings
+
+    def apply(self) -> None:
+        """A start that changes nothing here doesn't need the source."""
+        facts = {"options_of_relay": self.options, "adopt": self.wanted.options.get("adopt")}
+        if self.row and self.list_changes():
+            self.session.run("CALL kafka.alter_relay(%s, options => %s, source => %s, include => %s, exclude => %s)",
+                             self.wanted.name, self.find_changes(), self.conninfo, self.wanted.include,
+                             self.wanted.exclude)
+            self.session.run("SELECT kafka.wait_for_relay(name, '30s') FROM kafka.relay WHERE released IS NULL")
+        self.session.remember(facts)
+
+        # If a restart has interrupted the first copy, the same call waits for its end.
+        if not self.row or self.row["unfinished"]:
+            self.call_create(self.session, self.conninfo)

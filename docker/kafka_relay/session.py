@@ -1,0 +1,159 @@
+"""The connection to the relay's server, and the memory of what was applied.
+
+The memory is the comment on the foreign server. By it an option that has left the settings is reset, and one that
+somebody has set by SQL stays. Everybody can read that comment, so it has only the names of properties and secrets.
+"""
+import json
+import os
+import pwd
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import psycopg
+from psycopg import sql
+from psycopg.errors import Diagnostic
+from psycopg.types.json import Jsonb
+
+from .options import Options, drop_nulls
+from .problems import NoServer, Problem, format_message, log
+
+Row = tuple[Any, ...]
+
+SESSION_SQL = Path(__file__).parent.parent / "session.sql"
+
+
+class SqlProblem(Problem):
+    """An error of the server without its context, which may quote a statement with secrets."""
+
+    def __init__(self, error: psycopg.Error) -> None:
+        super().__init__(error.diag.message_primary or str(error).strip(), error.diag.message_detail,
+                         error.diag.message_hint)
+        self.sqlstate = error.sqlstate
+
+
+@contextmanager
+def as_server_user() -> Iterator[None]:
+    """Only the login needs that user, in the image. The files with the settings may be readable only by root."""
+    switches = os.geteuid() == 0 and shutil.which("gosu") is not None
+    if switches:
+        os.seteuid(pwd.getpwnam("postgres").pw_uid)
+    try:
+        yield
+    finally:
+        if switches:
+            os.seteuid(0)
+
+
+class Session:
+    def __init__(self, login: dict[str, str]) -> None:
+        self.login = login
+        self.messages: list[Problem] | None = None  # the server's warnings, while they are collected
+        options = " ".join(os.environ.get(name, "") for name in ("PGOPTIONS", "KAFKA_RELAY_PINNED"))
+        conninfo = psycopg.conninfo.make_conninfo(options=options, connect_timeout=10, client_encoding="UTF8",
+                                                  application_name="kafka-relay", **login)
+        try:
+            with as_server_user():
+                self.connection = psycopg.connect(conninfo, autocommit=True, prepare_threshold=None)
+        except psycopg.OperationalError as error:
+            raise NoServer(str(error).strip()) from None
+        self.connection.add_notice_handler(self.take_notice)
+
+    def __enter__(self) -> "Session":
+        try:
+            if self.connection.info.server_version >= 170000:
+                self.run("SET transaction_timeout = 0")
+            self.run(SESSION_SQL.read_text())
+
+            # Statements have passwords, so this session writes nothing to the server's log.
+            self.run("SET log_min_messages = panic; SET pg_stat_statements.track = none")
+        except Problem:
+            self.connection.close()
+            raise
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.connection.close()
+
+    def take_notice(self, notice: Diagnostic) -> None:
+        message = Problem(notice.message_primary or "", notice.message_detail, notice.message_hint)
+        if self.messages is None:
+            log(format_message(notice.severity or "NOTICE", message.message, message.detail, message.hint))
+        elif notice.severity_nonlocalized == "WARNING":
+            self.messages.append(message)
+
+    @contextmanager
+    def collect_warnings(self) -> Iterator[list[Problem]]:
+        """Keeps the server's messages out of the log."""
+        outer, self.messages = self.messages, []
+        try:
+            yield self.messages
+        finally:
+            self.messages = outer
+
+    def run(self, statement: str | sql.Composed, *values: object) -> list[Row]:
+        """Returns the rows. A dict is passed as jsonb."""
+        parameters = [Jsonb(value) if isinstance(value, dict) else value for value in values]
+        try:
+            cursor = self.connection.execute(statement, parameters or None)
+            return cursor.fetchall() if cursor.description is not None else []
+        except psycopg.Error as error:
+            raise SqlProblem(error) from None
+        except UnicodeEncodeError:
+            raise Problem("a setting is not text in UTF-8") from None
+
+    def fetch(self, statement: str, *values: object) -> Any:  # noqa: ANN401
+        """Returns the first value, or None if there is no row."""
+        rows = self.run(statement, *values)
+        return rows[0][0] if rows else None
+
+    def fetch_list(self, statement: str, *values: object) -> list[Any]:
+        return [row[0] for row in self.run(statement, *values)]
+
+    @contextmanager
+    def transaction(self, rolls_back: bool = False) -> Iterator[None]:
+        """Inside another transaction this is a savepoint."""
+        try:
+            with self.connection.transaction(force_rollback=rolls_back):
+                yield
+        except psycopg.Error as error:
+            raise SqlProblem(error) from None
+
+    def has_extension(self) -> bool:
+        return bool(self.run("SELECT 1 FROM pg_extension WHERE extname = 'transactional_kafka'"))
+
+    def install_extension(self) -> None:
+        with self.transaction(), self.collect_warnings() as warnings:
+            self.run("CREATE SCHEMA IF NOT EXISTS kafka")
+
+            # Another role may have created the schema since the first look.
+            self.run(SESSION_SQL.read_text())
+            self.run("CREATE EXTENSION IF NOT EXISTS transactional_kafka; ALTER EXTENSION transactional_kafka UPDATE")
+        for warning in warnings:
+            log(format_message("WARNING", warning.message, warning.detail, warning.hint))
+
+    def split_pattern(self, pattern: str) -> list[str]:
+        return self.fetch_list("SELECT kafka.split_pattern(%s)", pattern)
+
+    def has_own_server(self) -> bool:
+        """The server's owner chooses where secrets and rows go, and writes the comment."""
+        is_own = self.fetch("SELECT rolsuper FROM pg_foreign_server JOIN pg_roles r ON r.oid = srvowner "
+                            "WHERE srvname = 'events'")
+        if is_own is False:
+            raise Problem('foreign server "events" belongs to a role that is not a superuser',
+                          hint="Give that server another name.")
+        return bool(is_own)
+
+    def recall(self) -> Options:
+        comment = self.has_own_server() and self.fetch(
+            "SELECT obj_description(oid, 'pg_foreign_server')::jsonb FROM pg_foreign_server WHERE srvname = 'events'")
+        return comment or {}
+
+    def remember(self, facts: Options) -> None:
+        """None forgets a fact."""
+        earlier = self.recall()
+        memory = drop_nulls(earlier | facts)
+        if memory != earlier:
+            self.run(sql.SQL("COMMENT ON SERVER events IS {}").format(json.dumps(memory)))

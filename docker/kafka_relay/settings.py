@@ -1,0 +1,248 @@
+"""What the file and the variables ask for, with the defaults."""
+import json
+import os
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+from . import variables
+from .document import Node, read_document
+from .options import Options, drop_nulls, qualify_tables
+from .problems import Problem, raise_all, refuse_key
+from .texts import convert_jdbc_url, quote_in_conninfo
+from .variables import put
+
+TOP_KEYS = "name", "source", "kafka", "metrics", "pipelines"
+SOURCE_KEYS = "url", "password", "ca", "include", "exclude"
+
+# "snapshot" is named because alter_pipeline() resets it to "none". Three options are left to the user:
+# set_replica_identity would change only the copy, while the source still published only inserts. A compacted topic
+# would stop the pipeline at a table without a key. auto_delete would delete rows that only the topic has.
+PIPELINE_DEFAULTS: Options = {"follow": "name", "auto_repair": "all", "snapshot": "initial"}
+
+# The variables are older than these recommendations, and keep their own defaults.
+FILE_PIPELINE_DEFAULTS: Options = {"resend_history": False}
+FILE_RELAY_DEFAULTS: Options = {"store": False, "confirm": "kafka", "adopt": True}
+FILE_KAFKA_DEFAULTS = {"compression.type": "lz4"}
+
+SWITCHES = {"yes": True, "on": True, "no": False, "off": False}
+
+
+@dataclass
+class Access:
+    """What the volume must have before the server starts."""
+
+    password: str
+    password_file: Path | None
+    ca: str
+    metrics: str
+
+
+@dataclass
+class Relay:
+    name: str
+    include: str
+    exclude: str
+    given: Options
+    options: Options  # with the defaults
+    node: Node
+
+
+@dataclass
+class Property:
+    value: str | None  # None removes it
+    place: str
+
+
+@dataclass
+class Pipeline:
+    name: str
+    defaults: Options
+    given: Options
+    connector: str
+    offset: str
+    node: Node
+
+
+@dataclass
+class Settings:
+    is_file: bool
+    url: str
+    access: Access
+    relay: Relay
+    kafka: dict[str, Property]
+    kafka_defaults: dict[str, str]
+    pipelines: list[Pipeline]
+
+
+def find_config_file() -> Path | None:
+    return variables.find_file("RELAY_CONFIG")
+
+
+def read_options(members: dict[str, Node]) -> Options:
+    """YAML 1.1 has more words for booleans, but "off" is a value of auto_repair."""
+    options = {key: node.to_json(key) for key, node in members.items()}
+    return {key: SWITCHES.get(str(value).lower(), value) if members[key].is_plain and key != "auto_repair" else value
+            for key, value in options.items()}
+
+
+def read_pattern(node: Node, name: str) -> str:
+    items = node.value if isinstance(node.value, list) else [node]
+    return "|".join(item.to_text(name) for item in items if not item.is_null())
+
+
+def read_checked(members: dict[str, Node], key: str, form: tuple[str, str]) -> str:
+    node = members.get(key)
+    text = "" if node is None or node.is_null() else node.to_text(key)
+    if node and text and not re.fullmatch(form[0], text):
+        raise Problem(f'{node.place}: "{key}" {form[1]}')
+    return text
+
+
+def read_ca(node: Node | None) -> str:
+    if node is None or node.is_null():
+        return ""
+    path = node.find_file()
+    text = node.read_file("ca", path, variables.MAX_CA_SIZE) if path else node.to_text("ca")
+    if "CERTIFICATE-----" not in text:
+        raise Problem(f'{node.place}: "ca" must have certificates in PEM format', hint="Write {file: PATH} for a path.")
+    return text
+
+
+def read_property(name: str, node: Node) -> Property:
+    if node.is_null() and node.value == "":
+        raise Problem(f'{node.place}: "{name}" has no value', hint="Write null to remove it.")
+    if node.is_null():
+        return Property(None, node.place)
+    if isinstance(node.value, list):
+        return Property(",".join(item.to_text(name) for item in node.value), node.place)
+    return Property(node.to_text(name), node.place)
+
+
+def read_connector(node: Node | None) -> str:
+    """In a file the value is a path, and in a variable the configuration itself."""
+    if node is None or node.is_null():
+        return ""
+    if node.folder and isinstance(node.value, str):
+        return node.read_file("connector", node.folder / node.to_text("connector"))
+    return node.to_text("connector")
+
+
+def read_offset(node: Node | None) -> str:
+    if node is None or node.is_null():
+        return ""
+    if isinstance(node.value, str) or node.find_file():
+        return node.to_text("start_offset")
+    return json.dumps(node.to_json("start_offset"))
+
+
+class Inputs:
+    """The file's tree with the variables in it. A command reads only the parts that it needs."""
+
+    def __init__(self, values: dict[str, str] | None = None, names: tuple[str, ...] = variables.NAMES) -> None:
+        """values: the variables as they were read earlier"""
+        path = find_config_file()
+        self.is_file = path is not None
+        self.root = read_document(path) if path else Node({}, "the variables")
+        self.referenced = self.root.list_variables()
+        self.values = variables.read_variables(names, self.referenced) if values is None else values
+        self.top = self.root.get_members("the file")
+        raise_all([refuse_key(node.place, key, TOP_KEYS) for key, node in self.top.items() if key not in TOP_KEYS])
+        for key, node in variables.list_nodes(self.values, variables.OF_RELAY):
+            put(self.top, key, node)
+        if not self.is_file:
+            self.top.setdefault("name", Node("relay", "RELAY_NAME"))
+        source = self.get_section("source")
+        if isinstance(source.value, str) and not source.is_null():
+            source.value = {"url": Node(source.value, source.place, folder=source.folder)}
+        self.source = source.get_members("source")
+        for key, node in variables.list_nodes(self.values, variables.OF_SOURCE):
+            put(self.source, key, node)
+
+    def get_section(self, key: str) -> Node:
+        return self.top.setdefault(key, Node({}, self.root.place))
+
+    def require(self, section: str, members: dict[str, Node], key: str, example: str) -> Node:
+        if key in members and not members[key].is_null() and members[key].value:
+            return members[key]
+        slips = [refuse_key(node.place, other, [key]) for other, node in members.items() if other != key]
+        raise_all([slip for slip in slips if slip.hint and slip.hint.startswith("Perhaps")][:1])
+        place = self.get_section(section).place if section else self.root.place
+        raise Problem(f'{place}: "{key}" is missing',
+                      hint=f'Write "{key}: {example}"' + (f' below "{section}".' if section else "."))
+
+    def read_access(self) -> Access:
+        password = self.source.get("password")
+        if password and password.is_null():
+            raise Problem(f'{password.place}: "password" has no value')
+        path = (password.find_file() or variables.find_file(password.place)) if password else None
+        return Access(read_checked(self.source, "password", variables.ONE_LINE), path, read_ca(self.source.get("ca")),
+                      read_checked(self.top, "metrics", variables.METRICS))
+
+    def read_relay(self) -> Relay:
+        name = self.require("", self.top, "name", "shop").to_text("name")
+        include = read_pattern(self.require("source", self.source, "include", r"public\..*"), "include")
+        exclude = read_pattern(self.source["exclude"], "exclude") if "exclude" in self.source else ""
+        given = read_options({key: node for key, node in self.source.items() if key not in SOURCE_KEYS})
+        options = drop_nulls((FILE_RELAY_DEFAULTS if self.is_file else {}) | given)
+        return Relay(name, include, exclude, given, options, self.get_section("source"))
+
+    def read_url(self) -> str:
+        node = self.require("source", self.source, "url", "postgresql://relay@db.example/shop")
+        return convert_jdbc_url(node.to_text("url", quote_in_conninfo))
+
+    def read_kafka(self) -> dict[str, Property]:
+        section = self.get_section("kafka")
+        if isinstance(section.value, str) and not section.is_null():
+            # Each value is expanded by itself, so that a secret can't add a line.
+            section.value = {name: Node(node.value, section.place, folder=section.folder)
+                             for name, node in variables.parse_properties(section.place, section.value).items()}
+        members = section.get_members("kafka")
+        if (file := members.pop("file", None)) and section.folder:
+            path = section.folder / file.to_text("file")
+            for name, node in variables.parse_properties(path.name, file.read_file("kafka", path)).items():
+                put(members, name, node)
+        for name, node in variables.list_kafka_nodes(self.values):
+            put(members, name, node)
+        self.require("kafka", members, "bootstrap.servers", "kafka.example:9092")
+        return {name: read_property(name, node) for name, node in members.items()}
+
+    def read_pipelines(self, relay: Relay) -> list[Pipeline]:
+        place = self.root.place if self.is_file else "RELAY_OPTIONS"
+        section = self.top.get("pipelines", Node({relay.name: Node({}, place)}, place))
+        pipelines = section.get_members("pipelines")
+        if not pipelines:
+            raise Problem(f'{section.place}: "pipelines" is empty', hint="Name a pipeline, or remove the line.")
+        for key, node in variables.list_pipeline_nodes(self.values):
+            if relay.name not in pipelines:
+                raise Problem(f'{node.place} is for the pipeline "{relay.name}", which the file lacks',
+                              hint="Move its value into the file.")
+            put(pipelines[relay.name].get_members(relay.name), key, node)
+        return [self.read_pipeline(name, node, relay) for name, node in pipelines.items()]
+
+    def read_pipeline(self, name: str, node: Node, relay: Relay) -> Pipeline:
+        members = dict(node.get_members(name))
+        own = {key: members.pop(key) for key in variables.OF_PIPELINE.values()
+               if key in members and members[key].place != "RELAY_OPTIONS"}
+        defaults = drop_nulls({"include": relay.include, "exclude": relay.exclude or None}) | PIPELINE_DEFAULTS
+        given = qualify_tables(read_options(members), members.get("tables", node).place)
+        return Pipeline(name, defaults | (FILE_PIPELINE_DEFAULTS if self.is_file else {}), given,
+                        read_connector(own.get("connector")), read_offset(own.get("start_offset")), node)
+
+    def check_variables(self) -> None:
+        if not self.is_file:
+            variables.require_variables(self.values)
+
+    def read_settings(self) -> Settings:
+        self.check_variables()
+        relay, kafka = self.read_relay(), self.read_kafka()
+        has_defaults = self.is_file and "compression.codec" not in kafka
+        return Settings(self.is_file, self.read_url(), self.read_access(), relay, kafka,
+                        FILE_KAFKA_DEFAULTS if has_defaults else {}, self.read_pipelines(relay))
+
+
+def read_login() -> dict[str, str]:
+    """Returns the parameters for the relay's own server. docker/kafka-relay has exported these variables."""
+    user = os.environ.get("POSTGRES_USER") or "postgres"
+    return {"user": user, "dbname": os.environ.get("POSTGRES_DB") or user,
+            "password": os.environ.get("POSTGRES_PASSWORD", "")}

@@ -1,0 +1,170 @@
+"""Makes a file's changes in a transaction that is rolled back, and notes what they do and what speaks against them."""
+import re
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+
+from .cluster import SERVER, Cluster
+from .guards import Objection, State, list_hiding_patterns, list_rules, list_table_rule_hidings, object_to_change
+from .options import Options
+from .pipeline import CheckRow, PipelineStep, read_state
+from .problems import Problem
+from .relay import RelayStep, check_options
+from .session import Session
+from .settings import Settings
+
+LIST_TABLE_NAMES = """
+SELECT concat(nspname, '.', relname) FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+WHERE c.oid = ANY (%s::text[]::regclass[])"""
+
+
+@dataclass
+class Outcome:
+    """What the file does to one pipeline."""
+
+    step: PipelineStep
+    before: State
+    after: State | None = None  # None: it can't be known yet
+    is_heir: bool = False
+    changes: list[str] = field(default_factory=list)
+    rows: list[CheckRow] = field(default_factory=list)
+    warnings: list[Problem] = field(default_factory=list)
+    set_by_sql: list[str] = field(default_factory=list)
+
+
+def object_to_new_rules(step: PipelineStep, earlier: Options, findings: list[Problem], tables: list[str]
+                        ) -> list[Objection]:
+    """Returns the new hiding rules that match nothing. findings: what the extension has said of the options"""
+    rules, given = list_rules(step.options, "column_rules"), list_hiding_patterns(step.wanted.given)
+    found = []
+    for finding in findings:
+        match = re.search(r"option column_rules: (.* of rule (\d+) matches no column.*)", finding.message)
+        pattern = match and rules[int(match[2]) - 1]["pattern"]
+        if match and pattern in given and pattern not in list_hiding_patterns(earlier):
+            found.append((match[1], finding.hint or ""))
+    known = {pattern for pattern, _, _ in list_table_rule_hidings(earlier)}
+    if patterns := sorted({pattern for pattern, _, _ in list_table_rule_hidings(step.options)} - known):
+        found += [(f'in "table_rules" {text}', hint) for text, hint in step.session.run(
+            "SELECT * FROM kafka.review_patterns('option table_rules', %s::text[], %s::text[])", patterns,
+            step.session.fetch_list(LIST_TABLE_NAMES, tables))]
+    return [Objection(f'pipeline "{step.name}": {text}' + (f". {hint}" if hint.startswith("Perhaps") else ""), True)
+            for text, hint in found]
+
+
+def alter_pipeline(outcome: Outcome, awaits_tables: bool) -> list[Objection]:
+    """Changes an existing pipeline in the caller's transaction, and returns what speaks against that."""
+    step, before = outcome.step, outcome.before
+    with step.session.collect_warnings() as outcome.warnings:
+        outcome.changes = step.alter(before, awaits_tables)
+    after = outcome.after = read_state(step.session, step.name)
+    before.options |= step.memory["held"] or {}
+    texts = object_to_change(before, after, step.session.split_pattern)
+    objections = [Objection(f'pipeline "{step.name}": {text}') for text in texts]
+    if awaits_tables:
+        return objections
+    return objections + object_to_new_rules(step, before.options, outcome.warnings, list(after.tables))
+
+
+class Trial:
+    def __init__(self, session: Session, settings: Settings, conninfo: str | None = None) -> None:
+        """conninfo: reaches the source without the files in the volume"""
+        self.session, self.settings = session, settings
+        self.cluster = Cluster(session, settings)
+        self.relay = RelayStep(session, settings)
+        self.relay.check_identity()
+        self.conninfo = conninfo or self.relay.conninfo
+        self.problems = check_options(session, settings.relay)
+        self.has_valid_relay = not self.problems
+        self.objections: list[Objection] = []
+        self.outcomes = [Outcome(step := PipelineStep(session, settings, wanted), read_state(session, step.name))
+                         for wanted in settings.pipelines]
+        named = [wanted.name for wanted in settings.pipelines]
+        self.unnamed: list[str] = session.fetch_list(
+            "SELECT name FROM kafka.pipeline WHERE name <> ALL (%s) UNION "
+            "SELECT name FROM kafka.relay_heir h WHERE name <> ALL (%s) AND kafka.relay_awaits(h) ORDER BY 1",
+            named, named)
+
+    @contextmanager
+    def note_problem(self, locate: Callable[[str], str] | None = None) -> Iterator[None]:
+        try:
+            yield
+        except Problem as problem:
+            self.problems.append(problem.at(locate(problem.message)) if locate and type(problem) is not Problem
+                                 else problem)
+
+    def run(self, add_tables: Callable[[], bool] = lambda: False, shows_new: bool = False) -> None:
+        """add_tables: may create stand-ins for the copies that will come. shows_new: new pipelines are created too"""
+        if self.settings.is_file:
+            self.check_unwritten()
+        if self.has_valid_relay:
+            with self.note_problem():
+                self.objections += self.relay.list_objections()
+                self.objections += self.relay.object_to_url(self.conninfo)
+        self.objections += self.cluster.list_objections()
+        self.problems += self.cluster.problems
+        self.cluster.problems = []
+        if "bootstrap.servers" not in self.cluster.wanted[SERVER]:
+            return
+        with self.note_problem(), self.session.transaction(rolls_back=True), self.session.collect_warnings():
+            self.cluster.apply()
+            self.check_cluster()
+            awaits_tables = self.relay.expects_tables() and not add_tables()
+            for outcome in self.outcomes:
+                with self.note_problem(outcome.step.locate), self.session.transaction(rolls_back=True):
+                    if outcome.step.exists:
+                        self.objections += alter_pipeline(outcome, awaits_tables)
+                        outcome.set_by_sql = outcome.step.list_set_by_sql(outcome.after or outcome.before)
+                        outcome.rows = outcome.step.run_check({}) if shows_new and outcome.changes else []
+                    else:
+                        self.try_new_pipeline(outcome, awaits_tables, shows_new)
+
+    def check_unwritten(self) -> None:
+        """When a file takes over from variables or from SQL, none of its defaults may change anything."""
+        sections = {}
+        if self.relay.row and not self.relay.memory.get("from_file"):
+            sections = {"source": self.relay.list_unwritten(), "kafka": self.cluster.list_unwritten()}
+        for outcome in self.outcomes:
+            if outcome.step.exists and not outcome.step.memory["options_from_file"]:
+                sections[f"pipelines: {outcome.step.name}"] = outcome.step.list_unwritten(outcome.before)
+        lines = [f'below "{section}": {line}' for section, lines in sections.items() for line in lines]
+        if lines:
+            self.problems.append(Problem(
+                "the file's defaults would change settings that it doesn't name", "\n".join(lines),
+                "Write these values into the file to keep them. To change one, write its new value, or null."))
+
+    def check_cluster(self) -> None:
+        """A mistyped address or password would stop the pipelines that run."""
+        if any(outcome.step.exists for outcome in self.outcomes) and self.cluster.list_changes():
+            lacks = [str(CheckRow(*row)) for row in self.session.run(
+                "SELECT * FROM kafka.check('events') WHERE state = 'missing' "
+                "AND item IN ('Kafka', 'librdkafka', 'schema registry')")]
+            if lacks:
+                self.problems.append(Problem('the new settings below "kafka" don\'t work', "\n".join(lacks)))
+
+    def try_new_pipeline(self, outcome: Outcome, awaits_tables: bool, shows_new: bool) -> None:
+        step = outcome.step
+        try:
+            outcome.is_heir = step.is_heir() or self.relay.will_adopt(self.conninfo)
+        except Problem:
+            pass  # The check of the source reports that it can't be reached.
+        if self.unnamed and not outcome.is_heir:
+            self.objections.append(Objection(f'pipeline "{step.name}" would be created, while the file lacks '
+                                             + ", ".join(f'"{name}"' for name in self.unnamed)))
+        is_early = awaits_tables or bool(step.wanted.connector) and self.relay.expects_tables()
+        if step.wanted.connector and not is_early:
+            step.translate_connector()
+        options = step.choose_early_options() if is_early else step.first_options | step.options
+        if not self.relay.row:
+            options = {key: value for key, value in options.items() if key not in ("continue_source", "start_slot")}
+        outcome.rows = step.run_check(options)
+        self.problems += step.find_lacks(outcome.rows, lambda: outcome.is_heir)
+        if is_early or any(row.state == "missing" and row.item.startswith(("options", "table", "pipeline"))
+                           for row in outcome.rows):
+            return
+        if not outcome.is_heir:
+            findings = [Problem(f"{row.item}: {row.found}", hint=row.hint) for row in outcome.rows]
+            tables = [row.item.removeprefix("table ") for row in outcome.rows if row.item.startswith("table ")]
+            self.objections += object_to_new_rules(step, {}, findings, tables)
+        if shows_new and not outcome.is_heir and "start_slot" not in options:
+            self.session.run("CALL kafka.create_pipeline(%s, 'events', options => %s)", step.name, options)
+            outcome.after = read_state(self.session, step.name)

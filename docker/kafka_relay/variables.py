@@ -1,0 +1,124 @@
+"""The variables RELAY_*, which become branches of the same tree as a file's settings."""
+import json
+import os
+import re
+from collections.abc import Collection, Iterator
+from pathlib import Path
+
+from .document import Node, wrap_json
+from .problems import BadUsage, Problem, say
+from .texts import MAX_SIZE, read_text, split_properties
+
+REQUIRED = "RELAY_SOURCE", "RELAY_BROKERS", "RELAY_INCLUDE"
+OF_SOURCE = {"RELAY_SOURCE": "url", "RELAY_SOURCE_PASSWORD": "password", "RELAY_SOURCE_CA": "ca",
+             "RELAY_INCLUDE": "include", "RELAY_EXCLUDE": "exclude", "RELAY_STORE": "store", "RELAY_CONFIRM": "confirm",
+             "RELAY_ADOPT": "adopt", "RELAY_EVENT_TRIGGERS": "event_triggers",
+             "RELAY_SET_REPLICA_IDENTITY": "set_replica_identity"}
+OF_RELAY = {"RELAY_NAME": "name", "RELAY_METRICS": "metrics"}
+OF_PIPELINE = {"RELAY_CONNECTOR": "connector", "RELAY_CONNECTOR_OFFSET": "start_offset"}
+NAMES = (*OF_RELAY, *OF_SOURCE, "RELAY_BROKERS", "RELAY_KAFKA_PROPERTIES", "RELAY_KAFKA_SECRETS", "RELAY_OPTIONS",
+         *OF_PIPELINE)
+
+BOOLEAN = r"(?i)true|false", "must be true or false."
+METRICS = r"(.*:)?[0-9]+", "must be a port, or an address and a port."
+ONE_LINE = r"[^\n]*", "must be one line."
+FORMS = {
+    "RELAY_EVENT_TRIGGERS": BOOLEAN, "RELAY_SET_REPLICA_IDENTITY": BOOLEAN, "RELAY_ADOPT": BOOLEAN,
+    "RELAY_CONFIRM": ("disk|kafka", "must be disk or kafka."),
+    "RELAY_METRICS": METRICS, "RELAY_SOURCE_PASSWORD": ONE_LINE,
+    "RELAY_SOURCE_CA": ("(?s).*CERTIFICATE-----.*",
+                        "must have certificates in PEM format. For a path, set RELAY_SOURCE_CA_FILE."),
+}
+
+# A provider's bundle of certificates is no setting, and may be larger than one.
+MAX_CA_SIZE = 16 * MAX_SIZE
+
+
+def find_file(name: str) -> Path | None:
+    path = os.environ.get(f"{name}_FILE")
+    return Path(path) if path else None
+
+
+def read_variable(name: str) -> str:
+    value, path = os.environ.get(name, "").rstrip("\r"), find_file(name)
+    if path and value:
+        raise BadUsage(f"both {name} and {name}_FILE are set. Set only one of them.")
+    try:
+        value = read_text(path, MAX_CA_SIZE if name == "RELAY_SOURCE_CA" else MAX_SIZE) if path else value
+    except Problem as problem:
+        raise BadUsage(f"the file that {name}_FILE names {problem.message}.") from None
+    if value and name in FORMS and not re.fullmatch(FORMS[name][0], value):
+        raise BadUsage(f"{name} {FORMS[name][1]}")
+    return value
+
+
+def read_variables(names: Collection[str] = NAMES, referenced: Collection[str] = ()) -> dict[str, str]:
+    """Returns the variables that are set. One that the file refers to is no setting of its own."""
+    return {name: value for name in names
+            if name not in referenced and f"{name}_FILE" not in referenced and (value := read_variable(name))}
+
+
+def require_variables(values: Collection[str]) -> None:
+    for name in REQUIRED:
+        if name not in values:
+            raise BadUsage(f"{name} is not set. A relay needs RELAY_CONFIG_FILE, or all of: {' '.join(REQUIRED)}")
+
+
+def warn_of_unknown_variables(referenced: Collection[str]) -> None:
+    """Kubernetes sets RELAY_PORT and others if it has a service "relay", so an unknown name can't be an error."""
+    for name in sorted(os.environ):
+        if (name.startswith("RELAY_") and name.removesuffix("_FILE") not in NAMES and name not in referenced
+                and not re.search("_PORT|_SERVICE_|^RELAY_CONFIG_FILE$", name)):
+            say(f"WARNING: {name} is ignored. The variables are: RELAY_CONFIG_FILE {' '.join(NAMES)}")
+
+
+def parse_object(name: str, text: str) -> dict[str, Node]:
+    def lower_constant(match: re.Match[str]) -> str:
+        return match[0] if match[0].startswith('"') else match[0].lower()
+
+    detail = None
+    try:
+        value = json.loads(re.sub(r'"(?:[^"\\]|\\.)*"|True|False', lower_constant, text))
+        if isinstance(value, dict):
+            return wrap_json(value, name).get_members(name)
+    except json.JSONDecodeError as error:
+        detail = f"Line {error.lineno}, column {error.colno}: {error.msg}."
+    except (ValueError, RecursionError):
+        detail = "A value is too large, or is nested too deeply."
+    raise Problem(f"{name} is not a JSON object", detail,
+                  r'Write {"name": "value", "other": "value"}, with \\ for each backslash.')
+
+
+def parse_properties(origin: str, text: str) -> dict[str, Node]:
+    """Parses Kafka's settings, which are a JSON object or lines of name=value."""
+    if text.lstrip().startswith(("{", "[")):
+        return parse_object(origin, text)
+    properties: dict[str, Node] = {}
+    for place, name, value in split_properties(text, origin):
+        put(properties, name, Node(value, place))
+    return properties
+
+
+def put(members: dict[str, Node], key: str, node: Node) -> None:
+    if key in members:
+        raise Problem(f'"{key}" is given twice: by {members[key].place}, and by {node.place}', hint="Remove one.")
+    members[key] = node
+
+
+def list_nodes(values: dict[str, str], keys: dict[str, str]) -> Iterator[tuple[str, Node]]:
+    for name, key in keys.items():
+        if name in values:
+            is_switch = FORMS.get(name) == BOOLEAN or name == "RELAY_STORE"
+            yield key, Node(values[name], name, is_switch and bool(re.fullmatch(BOOLEAN[0], values[name])))
+
+
+def list_kafka_nodes(values: dict[str, str]) -> Iterator[tuple[str, Node]]:
+    properties, secrets = (parse_properties(name, values.get(name, ""))
+                           for name in ("RELAY_KAFKA_PROPERTIES", "RELAY_KAFKA_SECRETS"))
+    yield from (properties | dict(list_nodes(values, {"RELAY_BROKERS": "bootstrap.servers"}))).items()
+    yield from secrets.items()
+
+
+def list_pipeline_nodes(values: dict[str, str]) -> Iterator[tuple[str, Node]]:
+    yield from parse_object("RELAY_OPTIONS", values.get("RELAY_OPTIONS", "{}")).items()
+    yield from list_nodes(values, OF_PIPELINE)

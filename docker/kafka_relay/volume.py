@@ -1,0 +1,75 @@
+"""The files in the data directory with the source's password and CA, and with the address of the metrics.
+
+They outlast a start with a bad file, so that the relay goes on as it was. docker/kafka-relay reads the last two.
+"""
+import os
+import shutil
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from .problems import BadUsage
+from .settings import Access, Settings
+from .texts import add_parameter
+
+# The server's processes look for a relative name in the data directory.
+PASSFILE = "kafka-relay.pgpass"
+CERTIFICATES = "kafka-relay.crt"
+METRICS = "kafka-relay.metrics"
+
+
+def find_folder() -> Path:
+    if not os.environ.get("PGDATA"):
+        raise BadUsage("PGDATA is not set.")
+    return Path(os.environ["PGDATA"])
+
+
+def replace_file(path: Path, line: str) -> None:
+    handle, draft = tempfile.mkstemp(prefix=f"{path.name}.", dir=path.parent)
+    with open(handle, "w", encoding="utf-8", errors="surrogateescape") as file:
+        file.write(line + "\n")
+    if os.getuid() == 0:
+        shutil.chown(draft, "postgres")
+    os.replace(draft, path)
+
+
+def write_password(folder: Path, password: str) -> None:
+    """Each new connection to the source reads the file, so a password changes without SQL, also during a copy."""
+    replace_file(folder / PASSFILE, "*:*:*:*:" + password.replace("\\", "\\\\").replace(":", "\\:"))
+
+
+def write_files(access: Access) -> None:
+    if access.password:
+        write_password(find_folder(), access.password)
+    if access.ca:
+        replace_file(find_folder() / CERTIFICATES, access.ca)
+    if access.metrics and os.environ.get("PGDATA"):
+        replace_file(find_folder() / METRICS, access.metrics)
+
+
+def remove_unused_files(access: Access) -> None:
+    for name, content in (PASSFILE, access.password), (CERTIFICATES, access.ca), (METRICS, access.metrics):
+        if not content and os.environ.get("PGDATA"):
+            (find_folder() / name).unlink(missing_ok=True)
+
+
+def remove_drafts() -> None:
+    for path in find_folder().glob("kafka-relay.*.*"):
+        path.unlink()
+
+
+@contextmanager
+def lend_access(settings: Settings) -> Iterator[str]:
+    """Yields a connection string with temporary files, so that a trial leaves those of the volume alone."""
+    conninfo, access = settings.url, settings.access
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        folder.chmod(0o711)
+        if access.password:
+            write_password(folder, access.password)
+            conninfo = add_parameter(conninfo, "passfile", str(folder / PASSFILE))
+        if access.ca and "sslrootcert" not in settings.url:
+            replace_file(folder / CERTIFICATES, access.ca)
+            conninfo = add_parameter(conninfo, "sslrootcert", str(folder / CERTIFICATES))
+        yield conninfo

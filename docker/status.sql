@@ -1,0 +1,40 @@
+-- "kafka-relay status": follows health.sql with lag, progress and warnings.  Each list has at most five rows, so that
+-- all fits on a screen.
+
+\if :has_extension
+	\pset format aligned
+	\pset tuples_only off
+	\pset footer off
+	\echo
+	SELECT 'relay ' || relay AS "lag of", round(lag_seconds::numeric, 1) AS seconds,
+		pg_size_pretty(source_retained_wal_bytes::numeric) || ' at the source' AS "retained WAL",
+		NULL::numeric AS "records a second"
+	FROM kafka.relays
+	UNION ALL
+	SELECT 'pipeline ' || pipeline, round(extract(epoch FROM lag_time), 1), pg_size_pretty(retained_wal_bytes::numeric),
+		round(records_per_second::numeric)
+	FROM kafka.stat_pipelines;
+
+	\pset format unaligned
+	\pset tuples_only on
+	WITH item (list, view, line) AS (
+		SELECT 1, 'kafka.relay_progress', concat_ws(', ', format('table %s: %s', "table", phase),
+			rows_done || coalesce(' of about ' || rows_total, '') || ' rows', round(remaining_seconds::numeric) || ' s left')
+		FROM kafka.relay_progress WHERE phase <> 'done'
+		UNION ALL
+		SELECT 2, 'kafka.stat_progress_snapshots', concat_ws(', ',
+			format('pipeline "%s": snapshot of table %s', pipeline, "table"), rows || ' rows',
+			100 * blocks_done / nullif(blocks_total, 0) || ' %', date_trunc('second', remaining) || ' left',
+			'waits for ' || waits_for)
+		FROM kafka.stat_progress_snapshots
+		UNION ALL
+		SELECT 3, 'kafka.warnings',
+			concat(format('WARNING:  pipeline "%s", %s: %s', pipeline, kind, reason), E'\nHINT:  ' || hint)
+		FROM kafka.warnings
+		UNION ALL
+		SELECT 4, 'kafka.pipelines', format('pipeline "%s" is not in the settings', pipeline)
+		FROM kafka.pipelines WHERE NOT :'memory'::jsonb -> 'applied_pipelines' ? pipeline)
+	SELECT array_to_string((array_agg(line ORDER BY line))[:5], E'\n')
+		|| CASE WHEN count(*) > 5 THEN format(E'\n... and %s more in %s', count(*) - 5, view) ELSE '' END
+	FROM item GROUP BY list, view ORDER BY list;
+\endif

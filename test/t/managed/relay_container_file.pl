@@ -1,0 +1,101 @@
+# One file describes a container's relay and pipelines: the plan before the first start, a second apply, a refused slip,
+# and an empty volume. relay_container_slips.pl has the other guards.
+use strict;
+use warnings;
+
+use Container;
+use ManagedSource;
+use PostgreSQL::Test::Utils qw(slurp_file);
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+
+query($source, <<'SQL');
+CREATE TABLE orders (id serial PRIMARY KEY, card text DEFAULT '4111');
+INSERT INTO orders SELECT FROM generate_series(1, 2);
+ANALYZE orders;
+SQL
+my $container = Container->new('relay',
+	{ URL => address_of($source), BROKERS => broker(), KEY => q(not_to_be_shown: 'a' #b ${URL} 0123456789) });
+my $relay = $container->{node};
+my $file  = <<'END';
+name: filed
+source:
+  url: ${URL}
+  include: public\..*
+kafka:
+  bootstrap.servers: ${BROKERS}
+  mask_key: ${KEY}
+pipelines:
+  filed:
+    topic_partitions: 1
+    tables:
+      orders:
+        mask: {card: omit}
+  filed_audit:
+    topic_partitions: 1
+    auto_repair: off
+    column_rules: [{pattern: '.*[.]card', mask: {truncate: 1}}]
+END
+
+sub read_catalog
+{
+	return query($relay, <<'SQL');
+SELECT xmin, options FROM kafka.pipeline UNION ALL SELECT xmin, options FROM kafka.pipeline_table
+UNION ALL SELECT xmin, to_jsonb(srvoptions) FROM pg_foreign_server UNION ALL SELECT xmin, NULL FROM pg_subscription
+SQL
+}
+
+sub list_rows
+{
+	catch_up($relay);
+	return join ' ', map { join ':', $_->{op}, $_->{after}{id}, $_->{after}{card} // () }
+	  map { value($_) } map { consume("$_.public.orders") } qw(filed filed_audit);
+}
+
+$container->write_file($file);
+my $plan = $container->run_script([ 'plan', Container::list_stage_settings() ]);
+my $expected = <<'END';
+pipeline "filed"
+  + it is created
+  + table public.orders, to filed.public.orders
+      in clear: id
+      omitted: card
+  + snapshot of table public.orders, about 2 rows
+  + topic filed.public.orders
+END
+like($plan, qr/^0: .*\Q$expected\E/s, 'the plan before the first start has tables, columns, snapshots and topics');
+is(list_leftovers($source), '', 'the plan leaves nothing at the source');
+
+$container->start;
+$container->log_shows(qr/agree with the file/, 'the first start applies the file');
+is(list_rows(), 'r:1 r:2 r:1:4 r:2:4', 'both pipelines send with their masks');
+is(query($relay, <<'SQL'), 'false|kafka|false|t', 'the file has the recommended defaults');
+SELECT store, confirm, p.options -> 'resend_history', 'compression.type=lz4' = ANY (srvoptions)
+FROM kafka.relay, kafka.pipeline p, pg_foreign_server WHERE p.name = 'filed'
+SQL
+
+my $catalog = read_catalog();
+like($container->run_script(['apply']), qr/^0: kafka-relay: .* agree with the file\n\z/, 'a second apply succeeds');
+is(read_catalog(), $catalog, 'a second apply changes nothing');
+
+$container->write_file($file =~ s/ +tables:\n.*\n.*\n//r =~ s/repair: off/repair: rows/r);
+like($container->run_script(['apply']), qr/^3: .*"card" of table public.orders would be sent in clear.*--allow/s,
+	'a lost mask is refused');
+is(read_catalog(), $catalog, 'the refused file changes no pipeline');
+like($container->run_script(['health']), qr/^1: unhealthy\nthe file is not applied yet: .* need your permission/,
+	'the refused file makes the health check fail');
+
+$container->write_file($file);
+$container->lose_volume;
+query($source, 'INSERT INTO orders DEFAULT VALUES');
+$container->start;
+$container->log_shows(qr/agree with the file/, 'an empty volume and the file bring the pipelines back');
+is(list_rows(), 'r:1 r:2 c:3 r:1:4 r:2:4 c:3:4', 'both pipelines go on without a snapshot');
+like($container->run_script(['status']), qr/^0: healthy\n.*^ pipeline filed_audit +\|/ms, 'status has states and lag');
+
+$container->kill_all;
+unlike(slurp_file($_), qr/not_to_be_shown/, 'no secret is in ' . s{.*/}{}r)
+  foreach "$container->{folder}/outputs", $relay->logfile;
+done_testing();

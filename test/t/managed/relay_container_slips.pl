@@ -1,0 +1,213 @@
+# A container changes from variables to a file. No slip in that file destroys or reveals anything, each hint works, and
+# what SQL has set stays.
+use strict;
+use warnings;
+
+use Container;
+use ManagedSource;
+use PostgreSQL::Test::Utils qw(slurp_file);
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+
+query($source, <<'SQL');
+CREATE TABLE orders (id serial PRIMARY KEY, card text DEFAULT '4111', note text DEFAULT 'n', phone text DEFAULT '555');
+CREATE TABLE items (id serial PRIMARY KEY, cost int DEFAULT 3);
+CREATE TABLE secrets (id serial PRIMARY KEY);
+CREATE SCHEMA crm CREATE TABLE users (id serial PRIMARY KEY, email text DEFAULT 'a@example.com', iban text DEFAULT 'x');
+INSERT INTO orders DEFAULT VALUES;
+INSERT INTO items DEFAULT VALUES;
+INSERT INTO crm.users DEFAULT VALUES;
+ANALYZE;
+SQL
+query($source, 'CREATE DATABASE staging');
+my %variables = (
+	RELAY_NAME          => 'slips',
+	RELAY_SOURCE        => address_of($source),
+	RELAY_BROKERS       => broker(),
+	RELAY_INCLUDE       => 'public\..*',
+	RELAY_EXCLUDE       => 'public\.secrets',
+	RELAY_KAFKA_SECRETS => 'mask_key=not_to_be_shown_0123456789',
+	RELAY_OPTIONS       => '{"topic_partitions": 1, "tables": {"orders": {"mask": {"card": "omit"}}}}');
+my $container = Container->new('relay', \%variables);
+my $relay     = $container->{node};
+
+sub run_with
+{
+	my ($command, $text, @changes) = @_;
+
+	$container->write_file($text);
+	return $container->run_script([$command], @changes);
+}
+
+sub read_catalog
+{
+	return query($relay, <<'SQL');
+SELECT options::text FROM kafka.pipeline UNION ALL SELECT options::text FROM kafka.pipeline_table
+UNION ALL SELECT concat(include, exclude, store) FROM kafka.relay UNION ALL SELECT subconninfo FROM pg_subscription
+UNION ALL SELECT srvoptions::text FROM pg_foreign_server UNION ALL SELECT umoptions::text FROM pg_user_mapping
+ORDER BY 1
+SQL
+}
+
+sub list_records
+{
+	my ($table) = @_;
+
+	catch_up($relay);
+	return [ map { s/^\S+ (.) null/$1/r } list_changes("slips.$table") ];
+}
+
+$container->start;
+$container->health_becomes(qr/^0: healthy/, 'the container runs by variables');
+catch_up($relay);
+like($container->run_script(['plan']), qr/^0: Nothing would change/, 'plan takes variables too');
+
+my $file = <<'END';
+name: slips
+source:
+  url: ${URL}
+  include: public\..*
+  exclude: public\.secrets
+kafka:
+  bootstrap.servers: ${BROKERS}
+  mask_key: {file: key}
+END
+$container->kill_all;
+%variables = (URL => address_of($source), BROKERS => broker());
+$container->write_file("\xEF\xBB\xBFnot_to_be_shown_0123456789\r\n", 'key');
+$container->write_file($file);
+$container->start;
+$container->log_shows(qr/the file's defaults would change settings.*Trying again/s, "a file's defaults change nothing");
+is_deeply([ ($container->read_log =~ /(below "[^\n]*)/g)[ 0 .. 6 ] ], [ split /\n/, <<'END' ], 'apply names each value');
+below "source": store: true
+below "source": confirm: "disk"
+below "source": adopt: false
+below "kafka": compression.type: "none"
+below "pipelines: slips": resend_history: true
+below "pipelines: slips": topic_partitions: 1
+below "pipelines: slips": tables: {"public.orders": {"mask": {"card": "omit"}}}
+END
+
+$file =~ s/^kafka:\n/  store: true\n  confirm: "disk"\n  adopt: false\nkafka:\n  compression.type: "none"\n/m;
+$file .= <<'END';
+pipelines:
+  slips:
+    resend_history: true
+    topic_partitions: 1
+    tables:
+      orders:
+        mask: {card: omit}
+END
+$container->write_file($file);
+$container->health_becomes(qr/^0: healthy/, 'the container takes the corrected file by itself');
+is_deeply(list_records('public.orders'), ['r {"id":1,"note":"n","phone":"555"}'], 'the change to a file sends no row');
+like(run_with(apply => $file, RELAY_INCLUDE => '.*'), qr/^3: .*"include" is given twice: by relay.yaml, line 4, and by/,
+	'a setting in both the file and a variable is refused');
+
+$file =~ s/^    tables:\n/    include: .*\n    column_rules: [{pattern: '.*[.]phone', mask: hash}]\n$&/m;
+$file .= "      items:\n        columns: [id]\n        where: id > 0\n" if $relay->pg_version >= 15;
+like(run_with(plan => $file), qr/^0: .*"phone" of table public.orders is hidden: hashed instead of in clear/s,
+	'plan shows a column that is hidden');
+like(run_with(apply => $file), qr/^0: /, 'hiding needs no permission');
+catch_up($relay);
+
+my $catalog = read_catalog();
+my $staging = address_of($source, 'staging');
+foreach my $case (
+	[ 'include: public\..*',      'include: public\.orders', qr/table public.items would no longer be sent/ ],
+	[ 'include: .*',              'include: public\.orders', qr/table public.items would no longer be sent/ ],
+	[ 'exclude: public\.secrets', '',                        qr/"exclude" no longer has "public..secrets"/ ],
+	[ 'mask: hash',               'mask: none',              qr/"phone" of table public.orders would be sent in clear/ ],
+	[ 'mask: hash}', "mask: hash}, {pattern: '.*[.]noet', mask: omit}", qr/rule 2 matches no column.*meant ".*note"/ ],
+	[ 'resend_history: true', 'topic_prefix: other',         qr/would go to other.public.orders instead of slips/ ],
+	[ 'resend_history: true', 'bare_key: true',              qr/table public.orders has a new key/ ],
+	[ '{card: omit}',         "{card: omit, id: hash}",      qr/"id" of the key of table public.orders would be hashed/ ],
+	[ '{file: key}',          'not_to_be_shown_9876543210',  qr/"mask_key" would change/ ],
+	[ "  slips:\n",           "  slps:\n",                   qr/"slps" would be created, while the file lacks "slips"/ ],
+	[ '${URL}',               $staging,                      qr/"url" leads to a database that this relay has not/ ],
+	$relay->pg_version < 15 ? () : (
+		[ 'columns: [id]', '', qr/"cost" of table public.items would be sent in clear/ ],
+		[ 'where: id > 0', '', qr/table public.items would be sent without its "where"/ ]))
+{
+	my ($old, $new, $objection) = @$case;
+
+	like(run_with(apply => $file =~ s/\Q$old\E/$new/r), qr/^3: ERROR: .*permission.*$objection.*--allow/s,
+		"needs permission: $objection");
+}
+foreach my $case (
+	[ 'resend_history', 'resend_histroy', qr/line 15: options?.*"resend_histroy".*meant the option "resend_history"/s ],
+	[ 'mask: {card',    'msak: {card',    qr/line 21: .*"msak".*meant the option "mask"/s ],
+	[ 'store: true',    'pasword: not_to_be_shown', qr/line 6: unrecognized key "pasword".*meant "password"/s ],
+	[ 'confirm:',       'confrim:',                 qr/line 7: unrecognized key "confrim".*meant "confirm"/s ],
+	[ 'compression.type: "none"', 'sasl.jaas.config: not_to_be_shown', qr/line 10: .*sasl.jaas.config.*sasl.username/s ],
+	[ '${BROKERS}',     '127.0.0.1:1',    qr/the new settings below "kafka" don't work/ ],
+	[ '${BROKERS}',     '${BROKER_LIST}', qr/line 11: the variable BROKER_LIST is not set/ ],
+	[ 'name: slips',    'name: other',    qr/Write "name: slips"/ ],
+	[ '{card: omit}',   '{crad: omit}',   qr/"crad"/ ])
+{
+	my ($old, $new, $error) = @$case;
+
+	like(run_with(apply => $file =~ s/\Q$old\E/$new/r), qr/^3: ERROR: .*$error/s, "refused: $new");
+}
+is(read_catalog(), $catalog, 'no slip has changed anything');
+
+$container->kill_all;
+$container->write_file("name: [\n");
+query($source, 'INSERT INTO orders DEFAULT VALUES');
+$container->start;
+$container->health_becomes(qr/^1: unhealthy\nthe file is not applied yet: relay.yaml, line 2.*"slips": running/s,
+	'after a start with a bad file the health check fails');
+like(join("\n", @{ list_records('public.orders') }), qr/^c \{"id":2,"note":"n","phone":"[0-9a-f]{64}"\}/m,
+	'after a start with a bad file the pipeline goes on as it was');
+$container->write_file($file);
+$container->health_becomes(qr/^0: healthy/, 'the corrected file ends that');
+
+# The pipeline's own pattern matches the new table, which would join before it has its mask.
+$file =~ s/include: public\\\.\.\*/include: [public\\..*, crm\\..*]/;
+$file =~ s/mask: hash\}/mask: hash}, {pattern: '.*[.]iban', mask: omit}/;
+$file .= "      crm.users:\n        mask: {email: omit}\n";
+like(run_with(plan => $file), qr/^0: .*\+ table crm.users.*omitted: email, iban\n.*crm.users, about 1 rows/s,
+	'plan shows a table of which the relay has no copy');
+is(query($relay, q(SELECT to_regclass('crm.users'))), '', 'plan leaves no table behind');
+like(run_with(apply => $file), qr/^0: /, 'a new table needs no permission');
+is_deeply(list_records('crm.users'), ['r {"id":1}'], 'a new table is never sent without its masks');
+
+query($relay, <<'SQL');
+SELECT kafka.alter_pipeline('slips', '{"retained_checkpoints": 7}');
+SELECT kafka.set_table('slips', 'orders', '{"mask": {"card": "omit", "note": "omit"}}');
+SQL
+query($relay, q(CALL kafka.create_pipeline('slips_by_sql', 'events')));
+query($source, 'ALTER TABLE crm.users RENAME iban TO account');
+catch_up($relay);
+my $plan = run_with(plan => $file);
+like($plan, $_, "plan lists $_")
+  foreach qr/stays: retained_checkpoints: 7/, qr/stays: mask of column "note" of table public.orders/,
+  qr/stays: kept mask of column "account"/, qr/"slips_by_sql"\n  = the file lacks it/, qr/Nothing would change/;
+like($container->run_script(['status']), qr/^WARNING: .*kept_hidden.*\nHINT: .*"slips_by_sql" is not in the settings/ms,
+	'status has warnings with their hints');
+
+$file =~ s/ +orders:\n.*\n//;
+$file =~ s/ +crm.users:\n.*\n//;
+$file =~ s/ +tables:\n\z//;
+my $refusal = run_with(apply => $file);
+$container->write_file($file =~ s/mask: hash/mask: none/r);
+like($container->allow($refusal), qr/^3: .*permission/, 'a permission does not cover another slip');
+$container->write_file($file);
+like($container->allow($refusal), qr/^0: .*the file lacks pipeline "slips_by_sql"/s, 'the hint applies the change');
+is(query($relay, <<'SQL'), "account\nnote\nphone", 'masks of SQL and kept masks stay');
+SELECT "column" FROM kafka.pipeline_columns WHERE sent_as <> 'clear' AND "column" <> 'cost' ORDER BY 1
+SQL
+is(query($relay, q(SELECT count(*), min(options ->> 'retained_checkpoints') FROM kafka.pipelines)), '2|7',
+	'a pipeline and an option of SQL stay');
+
+$file =~ s/include: \[public[^\n]*/include: public\\..*/;
+like($container->allow(run_with(apply => $file)), qr/^0: /, 'the hint takes a table out of the relay');
+wait_until { query($relay, q(SELECT to_regclass('crm.users'))) eq '' } 'the end of the copy';
+$container->health_becomes(qr/^0: healthy/, 'the container is healthy afterwards');
+
+$container->kill_all;
+unlike(slurp_file($_), qr/not_to_be_shown/, 'no secret is in ' . s{.*/}{}r)
+  foreach "$container->{folder}/outputs", $relay->logfile;
+done_testing();
