@@ -30,15 +30,10 @@ services:
   relay:
     build: ..
     environment:
-      RELAY_NAME: shop
-      RELAY_SOURCE: postgresql://postgres:postgres@source/postgres
-      RELAY_BROKERS: kafka:19092
-      RELAY_INCLUDE: public\..*
-      RELAY_STORE: 'false'
-      RELAY_CONFIRM: kafka
-      RELAY_ADOPT: 'true'
-      RELAY_METRICS: 9187
+      RELAY_CONFIG_FILE: /config/relay_first.yaml
+      SOURCE_URL: postgresql://postgres:postgres@source/postgres
     volumes:
+      - .:/config:ro,z
       - relay:/var/lib/postgresql/data
     # The relay would wait for both by itself, but with errors in its log.
     depends_on:

@@ -1,5 +1,5 @@
-# A relay in Kubernetes that stores no rows, and loses no change if its volume is lost. No cluster has run this file.
-# Replace the image, the addresses and the secrets, and follow "Run it in Kubernetes" in doc/relay.md.
+# A relay in Kubernetes that loses no change if its volume is lost. No cluster has run this file.
+# Replace the image, the addresses and the secrets, and follow "Run it in Kubernetes" in doc/container.md.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -10,7 +10,27 @@ stringData:
     -----BEGIN CERTIFICATE-----
     Replace this by the certificate of your provider's CA.
     -----END CERTIFICATE-----
-  kafka.json: '{"sasl.username": "shop", "sasl.password": "secret"}'
+  kafka-password: secret
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: shop-relay
+data:
+  relay.yaml: |
+    name: shop
+    source:
+      url: postgresql://relay@db.example/shop?sslmode=verify-full
+      password: {file: /etc/relay/source-password}
+      ca: {file: /etc/relay/source-ca.pem}
+      include: public\..*
+    kafka:
+      bootstrap.servers: kafka.example:9093
+      security.protocol: SASL_SSL
+      sasl.mechanism: SCRAM-SHA-512
+      sasl.username: shop
+      sasl.password: {file: /etc/relay/kafka-password}
+    metrics: 9187
 ---
 apiVersion: v1
 kind: Service
@@ -67,19 +87,7 @@ spec:
           env:
             # The volume's own folder belongs to root, so the server would refuse it.
             - {name: PGDATA, value: /var/lib/postgresql/data/relay}
-            - {name: RELAY_NAME, value: shop}
-            - {name: RELAY_SOURCE, value: 'postgresql://relay@db.example/shop?sslmode=verify-full'}
-            - {name: RELAY_SOURCE_PASSWORD_FILE, value: /etc/relay/source-password}
-            - {name: RELAY_SOURCE_CA_FILE, value: /etc/relay/source-ca.pem}
-            - {name: RELAY_INCLUDE, value: 'public\..*'}
-            - {name: RELAY_STORE, value: 'false'}
-            - {name: RELAY_CONFIRM, value: kafka}
-            - {name: RELAY_ADOPT, value: 'true'}
-            - {name: RELAY_BROKERS, value: 'kafka.example:9093'}
-            - name: RELAY_KAFKA_PROPERTIES
-              value: '{"security.protocol": "SASL_SSL", "sasl.mechanism": "SCRAM-SHA-512"}'
-            - {name: RELAY_KAFKA_SECRETS_FILE, value: /etc/relay/kafka.json}
-            - {name: RELAY_METRICS, value: '9187'}
+            - {name: RELAY_CONFIG_FILE, value: /config/relay.yaml}
           ports:
             - {name: metrics, containerPort: 9187}
           startupProbe:
@@ -112,11 +120,14 @@ spec:
             - {name: data, mountPath: /var/lib/postgresql/data}
             # With subPath, a new password would not reach the container.
             - {name: secrets, mountPath: /etc/relay, readOnly: true}
+            - {name: config, mountPath: /config, readOnly: true}
             - {name: socket, mountPath: /run/postgresql}
             - {name: tmp, mountPath: /tmp}
       volumes:
         - name: secrets
           secret: {secretName: shop-relay, defaultMode: 0440}
+        - name: config
+          configMap: {name: shop-relay}
         - {name: socket, emptyDir: {}}
         - {name: tmp, emptyDir: {}}
   volumeClaimTemplates:

@@ -24,10 +24,11 @@ def choose_holder(session: Session, name: str, given: Property) -> str:
     if given.place in CATALOGS:
         return given.place
     for holder in MAPPING, SERVER:
+        required = ["bootstrap.servers=kafka.example"] if holder == SERVER else []
         try:
             with session.transaction():
-                session.run("SELECT kafka.fdw_validator(ARRAY[%s], %s::regclass)", f"{name}={given.value}",
-                            CATALOGS[holder])
+                session.run("SELECT kafka.fdw_validator(%s::text[], %s::regclass)",
+                            [f"{name}={given.value}", *required], CATALOGS[holder])
             break
         except SqlProblem as problem:
             if holder == SERVER or problem.sqlstate != INVALID_OPTION_NAME:

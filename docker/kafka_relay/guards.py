@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from .options import Options
+from .options import Options, as_list
 from .problems import Problem
 
 # These options of a table decide on topics, keys and partitions, and kafka.pipeline_tables doesn't show them.
@@ -90,8 +90,7 @@ def list_table_rule_hidings(options: Options) -> Iterator[tuple[str, str, Any]]:
 
 
 def list_alternatives(patterns: str | list[str] | None, split: SplitPattern) -> list[str]:
-    return [part for pattern in ([patterns] if isinstance(patterns, str) else patterns or [])
-            for part in split(pattern) if part]
+    return [part for pattern in as_list(patterns) for part in split(pattern) if part]
 
 
 def object_to_exclude(before: str | list[str] | None, after: str | list[str] | None, split: SplitPattern) -> list[str]:

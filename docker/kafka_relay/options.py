@@ -24,6 +24,10 @@ def omit(options: Options, keys: Collection[str]) -> Options:
     return {key: value for key, value in options.items() if key not in keys}
 
 
+def as_list(patterns: str | list[str] | None) -> list[str]:
+    return [patterns] if isinstance(patterns, str) else patterns or []
+
+
 def make_resets(keys: Iterable[str]) -> Options:
     return dict.fromkeys(keys)
 

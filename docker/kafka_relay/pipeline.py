@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from .guards import Column, State, Table
-from .options import (NOT_ALTERED, UNSET, Options, drop_nulls, find_changes, find_table_changes,
+from .options import (NOT_ALTERED, UNSET, Options, as_list, drop_nulls, find_changes, find_table_changes,
                       list_differing_defaults, make_resets, merge, omit, qualify_tables, show)
 from .problems import Problem, format_message, log
 from .session import Session
@@ -229,10 +229,9 @@ class PipelineStep:
             return
         spared = f"(?!(?:{'|'.join(map(re.escape, strays))})$)" if strays else ""
         new_tables = "|".join(filter(None, [f"(?!(?:{relay['include']})$).*", relay["exclude"]]))
-        own = present.get("exclude", [])
         with self.session.transaction(), self.session.collect_warnings():
             self.session.run("SELECT kafka.alter_pipeline(%s, %s)", self.name,
-                             {"exclude": [*([own] if isinstance(own, str) else own), f"{spared}(?:{new_tables})"]})
+                             {"exclude": [*as_list(present.get("exclude")), f"{spared}(?:{new_tables})"]})
             self.remember({"held": {"exclude": present.get("exclude")}})
 
     def list_unwritten(self, state: State) -> list[str]:

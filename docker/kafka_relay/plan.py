@@ -79,6 +79,8 @@ class Plan:
         if step.exists and step.wanted.offset and step.awaits_offset():
             yield "~ it begins at the connector's offset"
         yield from (f"~ {line}" for line in outcome.changes)
+        if not after and not step.exists and not outcome.is_heir:
+            yield from (f"+ {row.item}" for row in outcome.rows if row.item.startswith("table ") and row.state == "ok")
         if after:
             yield from describe_tables(before, after)
             joined = set(after.tables) - set(before.tables) if after.options.get("snapshot") == "initial" else set()
@@ -92,6 +94,10 @@ class Plan:
 
     def list_warnings(self, outcome: Outcome) -> Iterator[Problem]:
         yield from outcome.warnings
+        if not self.trial.relay.row and not outcome.is_heir and "transactional_id_prefix" not in outcome.step.options:
+            if any(row.state == "missing" and OWN_NAMES.fullmatch(row.item) for row in outcome.rows):
+                yield Problem(f'the names "pg.*" in the ACLs of pipeline "{outcome.step.name}" differ with each volume',
+                              hint='To grant the ACLs beforehand, give it "transactional_id_prefix: relay".')
         if not outcome.step.exists:
             yield from (Problem(f'pipeline "{outcome.step.name}", {row.item}: {row.found}', hint=row.hint)
                         for row in outcome.rows if row.state == "warning" and row.item.startswith(("table", "topic"))

@@ -54,6 +54,15 @@ def check_options(session: Session, relay: Relay) -> list[Problem]:
     return problems
 
 
+def adapt_hint(problem: Problem) -> Problem:
+    """Before the first start no server could run the call that prints the administrator's script."""
+    role = re.search(r"prepare_source_sql\('\w+', (?:role => )?('[^']*')", problem.hint or "")
+    if not role:
+        return problem
+    command = "kafka-relay prepare " + role[1].strip("'")
+    return Problem(problem.message, problem.detail, f'{problem.hint}\nIn the image, "{command}" prints that script.')
+
+
 class RelayStep:
     def __init__(self, session: Session, settings: Settings) -> None:
         self.session, self.settings, self.wanted = session, settings, settings.relay
@@ -160,7 +169,7 @@ class RelayStep:
                 self.call_create(session, conninfo)
             except SqlProblem as problem:
                 if problem.sqlstate != READ_ONLY:
-                    raise
+                    raise adapt_hint(problem) from None
         return warnings
 
     def apply(self) -> None:

@@ -1,12 +1,12 @@
 """Makes a file's changes in a transaction that is rolled back, and notes what they do and what speaks against them."""
 import re
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 
-from .cluster import SERVER, Cluster
-from .guards import Objection, State, list_hiding_patterns, list_rules, list_table_rule_hidings, object_to_change
-from .options import Options
+from .cluster import Cluster
+from .guards import Objection, State, Table, list_hiding_patterns, list_rules, list_table_rule_hidings, object_to_change
+from .options import Options, as_list, omit
 from .pipeline import CheckRow, PipelineStep, read_state
 from .problems import Problem
 from .relay import RelayStep, check_options
@@ -65,6 +65,20 @@ def alter_pipeline(outcome: Outcome, awaits_tables: bool) -> list[Objection]:
     return objections + object_to_new_rules(step, before.options, outcome.warnings, list(after.tables))
 
 
+def preview_pipeline(step: PipelineStep, options: Options) -> State:
+    """Creates a pipeline in the caller's transaction. There it can't have outboxes, so these are added to its state."""
+    session, tables = step.session, options.get("tables", {})
+    outboxes = [name for name, given in tables.items() if given.get("route") == "outbox"]
+    if outboxes and "include" in options:
+        names = session.fetch_list(LIST_TABLE_NAMES, outboxes)
+        options = options | {"exclude": [*as_list(options.get("exclude")), *map(re.escape, names)]}
+    session.run("CALL kafka.create_pipeline(%s, 'events', options => %s)", step.name,
+                options | {"tables": omit(tables, outboxes)})
+    state = read_state(session, step.name)
+    state.tables |= {step.find_table(name) or name: Table(None, None, None) for name in outboxes}
+    return state
+
+
 class Trial:
     def __init__(self, session: Session, settings: Settings, conninfo: str | None = None) -> None:
         """conninfo: reaches the source without the files in the volume"""
@@ -100,11 +114,12 @@ class Trial:
             with self.note_problem():
                 self.objections += self.relay.list_objections()
                 self.objections += self.relay.object_to_url(self.conninfo)
-        self.objections += self.cluster.list_objections()
-        self.problems += self.cluster.problems
-        self.cluster.problems = []
-        if "bootstrap.servers" not in self.cluster.wanted[SERVER]:
+
+        # Kafka isn't asked with a part of its settings, which may lack TLS.
+        if self.cluster.problems:
+            self.problems += self.cluster.problems
             return
+        self.objections += self.cluster.list_objections()
         with self.note_problem(), self.session.transaction(rolls_back=True), self.session.collect_warnings():
             self.cluster.apply()
             self.check_cluster()
@@ -143,10 +158,8 @@ class Trial:
 
     def try_new_pipeline(self, outcome: Outcome, awaits_tables: bool, shows_new: bool) -> None:
         step = outcome.step
-        try:
+        with self.note_problem():
             outcome.is_heir = step.is_heir() or self.relay.will_adopt(self.conninfo)
-        except Problem:
-            pass  # The check of the source reports that it can't be reached.
         if self.unnamed and not outcome.is_heir:
             self.objections.append(Objection(f'pipeline "{step.name}" would be created, while the file lacks '
                                              + ", ".join(f'"{name}"' for name in self.unnamed)))
@@ -155,7 +168,7 @@ class Trial:
             step.translate_connector()
         options = step.choose_early_options() if is_early else step.first_options | step.options
         if not self.relay.row:
-            options = {key: value for key, value in options.items() if key not in ("continue_source", "start_slot")}
+            options = omit(options, ["continue_source", "start_slot"])
         outcome.rows = step.run_check(options)
         self.problems += step.find_lacks(outcome.rows, lambda: outcome.is_heir)
         if is_early or any(row.state == "missing" and row.item.startswith(("options", "table", "pipeline"))
@@ -166,5 +179,6 @@ class Trial:
             tables = [row.item.removeprefix("table ") for row in outcome.rows if row.item.startswith("table ")]
             self.objections += object_to_new_rules(step, {}, findings, tables)
         if shows_new and not outcome.is_heir and "start_slot" not in options:
-            self.session.run("CALL kafka.create_pipeline(%s, 'events', options => %s)", step.name, options)
-            outcome.after = read_state(self.session, step.name)
+            # kafka.check() has the verdict. The call only shows the columns, and refuses more in a transaction.
+            with suppress(Problem), self.session.transaction():
+                outcome.after = preview_pipeline(step, options)

@@ -1,4 +1,4 @@
-"""Stands in for Kubernetes in test/container, for a file with a Secret and a StatefulSet of one container.
+"""Stands in for Kubernetes in test/container, for a file with a Secret, a ConfigMap and a StatefulSet.
 
   kubelet.py FILE validate      fails unless each object fits the schemas of Kubernetes, without unknown fields
   kubelet.py FILE run FOLDER    makes the missing volumes in that folder, and prints the options of "podman run"
@@ -24,6 +24,7 @@ def make_volumes(objects: Object, folder: Path) -> None:
     stateful_set, secret = objects["StatefulSet"]["spec"], objects["Secret"]
     pod = stateful_set["template"]["spec"]
     secrets = {secret["metadata"]["name"]: secret["stringData"]}
+    config_maps = {objects["ConfigMap"]["metadata"]["name"]: objects["ConfigMap"]["data"]}
     for volume in pod["volumes"] + [claim["metadata"] for claim in stateful_set["volumeClaimTemplates"]]:
         path = folder / volume["name"]
         path.mkdir(parents=True, exist_ok=True)
@@ -33,6 +34,9 @@ def make_volumes(objects: Object, folder: Path) -> None:
             for name, text in secrets[volume["secret"]["secretName"]].items():
                 (path / name).write_text(text)
                 (path / name).chmod(volume["secret"]["defaultMode"])
+        if "configMap" in volume:
+            for name, text in config_maps[volume["configMap"]["name"]].items():
+                (path / name).write_text(text)
 
 
 def list_options(pod: Object, folder: Path) -> Iterator[str]:

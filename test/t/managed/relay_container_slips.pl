@@ -28,7 +28,7 @@ my %variables = (
 	RELAY_BROKERS       => broker(),
 	RELAY_INCLUDE       => 'public\..*',
 	RELAY_EXCLUDE       => 'public\.secrets',
-	RELAY_KAFKA_SECRETS => 'mask_key=not_to_be_shown_0123456789',
+	RELAY_KAFKA_SECRETS => 'mask_key=not_to_be_shown_01234567890123456789',
 	RELAY_OPTIONS       => '{"topic_partitions": 1, "tables": {"orders": {"mask": {"card": "omit"}}}}');
 my $container = Container->new('relay', \%variables);
 my $relay     = $container->{node};
@@ -76,7 +76,7 @@ kafka:
 END
 $container->kill_all;
 %variables = (URL => address_of($source), BROKERS => broker());
-$container->write_file("\xEF\xBB\xBFnot_to_be_shown_0123456789\r\n", 'key');
+$container->write_file("\xEF\xBB\xBFnot_to_be_shown_01234567890123456789\r\n", 'key');
 $container->write_file($file);
 $container->start;
 $container->log_shows(qr/the file's defaults would change settings.*Trying again/s, "a file's defaults change nothing");
@@ -124,7 +124,7 @@ foreach my $case (
 	[ 'resend_history: true', 'topic_prefix: other',         qr/would go to other.public.orders instead of slips/ ],
 	[ 'resend_history: true', 'bare_key: true',              qr/table public.orders has a new key/ ],
 	[ '{card: omit}',         "{card: omit, id: hash}",      qr/"id" of the key of table public.orders would be hashed/ ],
-	[ '{file: key}',          'not_to_be_shown_9876543210',  qr/"mask_key" would change/ ],
+	[ '{file: key}',          'not_to_be_shown_98765432109876543210',  qr/"mask_key" would change/ ],
 	[ "  slips:\n",           "  slps:\n",                   qr/"slps" would be created, while the file lacks "slips"/ ],
 	[ '${URL}',               $staging,                      qr/"url" leads to a database that this relay has not/ ],
 	$relay->pg_version < 15 ? () : (

@@ -1,0 +1,94 @@
+"""Which options a file changes, and which changes need permission."""
+import copy
+import unittest
+
+from kafka_relay.document import Hidden
+from kafka_relay.guards import Column, Objection, Permission, State, Table, object_to_change
+from kafka_relay.options import find_changes, find_table_changes, list_differing_defaults, merge, show
+
+
+def make_rules(*pairs):
+    return [{"pattern": pattern, "mask": mask} for pattern, mask in pairs]
+
+
+class OptionsTest(unittest.TestCase):
+    def test_a_rule_does_not_reveal_what_a_connector_hides(self):
+        merged = merge({"column_rules": make_rules(("card", "omit"))},
+                       {"column_rules": make_rules(("pin", "omit"), (".*", "none"))})
+        self.assertEqual([rule["pattern"] for rule in merged["column_rules"]], ["pin", "card", ".*"])
+
+    def test_only_what_the_file_changes_or_the_server_lacks_is_set(self):
+        self.assertEqual(find_changes(earlier={"gone": 1, "new": 1, "by_sql": 1, "lost": 1},
+                                      wanted={"new": 2, "by_sql": 1, "lost": 1},
+                                      present={"gone": 1, "new": 1, "by_sql": 2, "other": 1}),
+                         {"gone": None, "new": 2, "lost": 1})
+
+    def test_masks_change_by_column(self):
+        present = {"mask": {"card": "omit", "by_sql": "hash", "kept": "omit"}}
+        self.assertEqual(find_table_changes({"mask": {"card": "omit"}}, {"mask": {"pin": "omit"}}, present, ["kept"], []),
+                         {"mask": {"by_sql": "hash", "pin": "omit"}})
+
+    def test_the_former_name_of_a_masked_column_changes_nothing(self):
+        in_file = {"mask": {"card": "omit"}}
+        self.assertEqual(find_table_changes(in_file, in_file, {"mask": {"pan": "omit"}}, [], ["pan"]), {})
+        self.assertEqual(find_table_changes(in_file, in_file, {}, [], ["card"]), in_file)
+
+    def test_defaults_that_differ_must_be_written(self):
+        self.assertEqual(list_differing_defaults({"same": 1, "other": 1, "written": 1}, ["written"], ["earlier"],
+                                                 {"same": 1, "other": 2, "written": 2, "earlier": 2, "by_sql": 2}),
+                         ["other", "earlier"])
+
+    def test_a_plan_shows_no_value_of_a_variable(self):
+        self.assertEqual(show({"replace": [Hidden("hush")]}), "(from a variable)")
+
+
+class GuardsTest(unittest.TestCase):
+    def setUp(self):
+        self.before = State({"column_rules": make_rules((".*", "omit")), "exclude": "a|b"}, {
+            "t": Table("topic", ["id"], None, {"card": Column("omit", "omit", "column_rules", ".*"),
+                                               "name": Column("truncate", {"truncate": 2}, "mask")})})
+        self.after = copy.deepcopy(self.before)
+        self.columns = self.after.tables["t"].columns
+
+    def list_objections(self):
+        return object_to_change(self.before, self.after, lambda pattern: pattern.split("|"))
+
+    def test_a_new_rule_may_allow_a_column(self):
+        self.after.options["column_rules"] = make_rules(("card", "none"), (".*", "omit"))
+        self.columns["card"] = Column("clear", None, "column_rules", "card")
+        self.assertEqual(self.list_objections(), [])
+
+    def test_a_lost_last_rule_is_missed_today_and_later(self):
+        del self.after.options["column_rules"]
+        self.columns["card"] = Column("clear")
+        self.assertEqual(self.list_objections(), ['column "card" of table t would be sent in clear instead of omitted',
+                                                  '"column_rules" no longer hides later columns that match ".*"'])
+
+    def test_only_a_weaker_mask_reveals(self):
+        for length, count in (1, 0), (3, 1):
+            self.columns["name"] = Column("truncate", {"truncate": length}, "mask")
+            self.assertEqual(len(self.list_objections()), count)
+
+    def test_exclude_may_only_grow(self):
+        self.after.options["exclude"] = ["c", "b"]
+        self.assertEqual(self.list_objections(), ['"exclude" no longer has "a"'])
+
+    def test_a_table_rule_must_keep_what_it_hides(self):
+        self.before.options["table_rules"] = [{"pattern": "p", "options": {"mask": {"a": "omit"}, "topic": "x"}}]
+        self.after.options["table_rules"] = [{"pattern": "p", "options": {"mask": {"b": "omit"}}}]
+        self.assertEqual(self.list_objections(),
+                         ['"table_rules" no longer gives the mask of column "a" to later tables that match "p"'])
+
+    def test_an_outbox_must_keep_its_topics(self):
+        self.after.table_options["t"] = {"outbox": {"topic": "other", "expand": True}}
+        self.assertEqual(self.list_objections(),
+                         ['table t would have other topics, keys or partitions, because of "outbox.topic"'])
+
+    def test_a_code_allows_only_its_objections(self):
+        first, second, rule = Objection("a"), Objection("b"), Objection("c", is_about_new_rule=True)
+        refusal, = Permission(()).judge([first, second, rule])
+        codes = refusal.hint.split()[-1].split(",")
+        self.assertEqual(len(Permission(codes).judge([first, second, Objection("d")])), 1)
+        permission = Permission(codes)
+        self.assertEqual(permission.judge([first, second]), [])
+        self.assertEqual(permission.judge([second, rule]), [])

@@ -1,0 +1,158 @@
+"""Files and variables as people write them, and the errors for their slips."""
+import json
+import os
+import tempfile
+import unittest
+from pathlib import Path
+from unittest import mock
+
+from kafka_relay.problems import Problem
+from kafka_relay.settings import Inputs
+
+FIRST = """\
+name: shop
+source:
+  url: postgresql://db/shop
+  include: public\\..*
+kafka:
+  bootstrap.servers: kafka:9092
+"""
+VARIABLES = {"RELAY_SOURCE": "host=db", "RELAY_BROKERS": "kafka:9092", "RELAY_INCLUDE": ".*"}
+ODD = "hush: 'a' \"b\" #c \\d @e/f ${G} *h {i}"
+
+
+class SettingsTest(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def write(self, name, content):
+        (self.folder / name).write_bytes(content if isinstance(content, bytes) else content.encode())
+        return str(self.folder / name)
+
+    def read(self, content=None, **variables):
+        if content is not None:
+            variables["RELAY_CONFIG_FILE"] = self.write("relay.yaml", content)
+        with mock.patch.dict(os.environ, variables, clear=True):
+            return Inputs().read_settings()
+
+    def read_kafka(self, content=None, **variables):
+        return {name: given.value for name, given in self.read(content, **variables).kafka.items()}
+
+    def summarize(self, content):
+        settings = self.read(content)
+        return settings.url, settings.relay.include, settings.relay.options, self.read_kafka(content)
+
+    def assert_refused(self, pattern, content=None, **variables):
+        with self.subTest(pattern), self.assertRaises(Problem) as caught:
+            self.read(content, **variables)
+        self.assertRegex(str(caught.exception), f"(?s){pattern}")
+        self.assertNotIn("hush", str(caught.exception))
+
+    def test_a_file_has_the_recommended_defaults(self):
+        settings = self.read(FIRST)
+        self.assertEqual(settings.relay.options, {"store": False, "confirm": "kafka", "adopt": True})
+        self.assertEqual(settings.kafka_defaults, {"compression.type": "lz4"})
+        self.assertEqual([(pipeline.name, pipeline.defaults) for pipeline in settings.pipelines], [
+            ("shop", {"include": r"public\..*", "follow": "name", "auto_repair": "all", "snapshot": "initial",
+                      "resend_history": False})])
+
+    def test_variables_keep_their_defaults(self):
+        settings = self.read(**VARIABLES)
+        self.assertEqual((settings.relay.name, settings.relay.options, settings.kafka_defaults), ("relay", {}, {}))
+        self.assertNotIn("resend_history", settings.pipelines[0].defaults)
+
+    def test_encodings_and_json_mean_the_same(self):
+        as_json = json.dumps({"name": "shop", "source": {"url": "postgresql://db/shop", "include": r"public\..*"},
+                              "kafka": {"bootstrap.servers": "kafka:9092"}}, indent="\t")
+        for content in ("\ufeff" + FIRST, FIRST.replace("\n", "\r\n"), FIRST.encode("utf-16"), "---\n" + FIRST, as_json):
+            self.assertEqual(self.summarize(content), self.summarize(FIRST))
+
+    def test_values_mean_what_they_say(self):
+        content = FIRST + """\
+  sasl.password: 0123
+  sasl.username: 1e3
+pipelines:
+  shop: &shop {auto_repair: off, tombstones: False, bare_key: yes, topic_partitions: 6, source_name: "6", follow: ~}
+  other:
+    <<: *shop
+    topic_prefix: 007
+    tables: {users: {key: [no]}}
+"""
+        self.assertEqual(self.read_kafka(content),
+                         {"bootstrap.servers": "kafka:9092", "sasl.password": "0123", "sasl.username": "1e3"})
+        shop, other = (pipeline.given for pipeline in self.read(content).pipelines)
+        self.assertEqual(shop, {"auto_repair": "off", "tombstones": False, "bare_key": True, "topic_partitions": 6,
+                                "source_name": "6", "follow": None})
+        self.assertEqual(other, shop | {"topic_prefix": "007", "tables": {"public.users": {"key": ["no"]}}})
+
+    def test_a_secret_stays_a_value(self):
+        self.write("key", f"\ufeff{ODD}\r\n")
+        kafka = self.read_kafka(FIRST + "  sasl.password: ${P}\n  mask_key: {file: key}\n  client.id: $${P}\n", P=ODD)
+        self.assertEqual((kafka["sasl.password"], kafka["mask_key"], kafka["client.id"]), (ODD, ODD, "${P}"))
+
+    def test_a_password_in_a_connection_string_is_quoted(self):
+        for url, expected in (("postgresql://relay:${P}@${H}/shop", "postgresql://relay:a%40b%2F%20%27@db:5/shop"),
+                              ("postgresql://db/shop?password=${P}", "postgresql://db/shop?password=a%40b%2F%20%27"),
+                              ("host=db password=${P}", r"host=db password='a@b/ \''")):
+            self.assertEqual(self.read(FIRST.replace("postgresql://db/shop", url), P="a@b/ '", H="db:5").url, expected)
+
+    def test_a_jdbc_url_keeps_its_meaning(self):
+        url = "jdbc:postgresql://db:5432/shop?user=relay&password=a+b%26&ssl=true&ApplicationName=x&tcpKeepAlive=true"
+        self.assertEqual(self.read(**VARIABLES | {"RELAY_SOURCE": url}).url,
+                         "postgresql://db:5432/shop?user=relay&password=a%20b%26&application_name=x&sslmode=verify-full")
+
+    def test_lines_of_properties(self):
+        path = self.write("client.properties", "\ufeff# Kafka\r\n\r\nsasl.password = a=b\\\r\nclient.id=one\\\r\n  two")
+        expected = {"bootstrap.servers": "kafka:9092", "sasl.password": "a=b\\", "client.id": "onetwo"}
+        self.assertEqual(self.read_kafka(FIRST + "  file: client.properties\n"), expected)
+        self.assertEqual(self.read_kafka(**VARIABLES, RELAY_KAFKA_PROPERTIES_FILE=path), expected)
+
+    def test_files_of_variables_as_people_save_them(self):
+        settings = self.read(**VARIABLES, RELAY_STORE="False", RELAY_ADOPT_FILE=self.write("adopt", "\ufeffTrue\r\n"),
+                             RELAY_OPTIONS_FILE=self.write("options", '\ufeff{"bare_key": True, "topic": "True"}\r\n'))
+        self.assertEqual(settings.relay.options, {"store": False, "adopt": True})
+        self.assertEqual(settings.pipelines[0].given, {"bare_key": True, "topic": "True"})
+
+    def test_variables_are_taken_literally(self):
+        settings = self.read(**VARIABLES, RELAY_SOURCE_PASSWORD="${A}", RELAY_OPTIONS='{"a": "1", "a": "${B}"}')
+        self.assertEqual((settings.access.password, settings.pipelines[0].given), ("${A}", {"a": "${B}"}))
+
+    def test_a_variable_completes_a_file(self):
+        self.assertEqual(self.read(FIRST, RELAY_SOURCE_PASSWORD=ODD).access.password, ODD)
+        self.assertEqual(self.read(FIRST.replace("postgresql://db/shop", "${RELAY_SOURCE}"), RELAY_SOURCE="a").url, "a")
+        self.assert_refused('"bootstrap.servers" is given twice: by relay.yaml, line 6, and by RELAY_BROKERS', FIRST,
+                            RELAY_BROKERS="other")
+
+    def test_a_connector_is_a_file(self):
+        self.write("shop.json", '{"a": "${B}"}')
+        pipeline, = self.read(FIRST + "pipelines: {shop: {connector: shop.json, start_offset: {lsn: 7}}}").pipelines
+        self.assertEqual((pipeline.connector, pipeline.offset, pipeline.given), ('{"a": "${B}"}', '{"lsn": 7}', {}))
+
+    def test_an_error_has_its_place_and_no_secret(self):
+        for pattern, content in (
+                ('line 7: unrecognized key "pipelnes".*meant "pipelines"', FIRST + "pipelnes:\n"),
+                ('line 4: unrecognized key "inclde".*meant "include"', FIRST.replace("include", "inclde")),
+                ('line 7: the key "name" is given twice.*line 1', FIRST + "name: other\n"),
+                ('"name" is missing', FIRST.replace("name: shop\n", "")),
+                ('line 7: "pipelines" is empty', FIRST + "pipelines:\n"),
+                ('line 7: "pipelines" must have keys', FIRST + "pipelines:\n  - name: shop\n"),
+                ("line 7: the variable EMPTY is not set, or is empty", FIRST + "  mask_key: ${EMPTY}\n"),
+                ("line 7: .* not of the form", FIRST + "  mask_key: ${A:-hush}\n"),
+                ('line 7: the file of "mask_key" can\'t be read', FIRST + "  mask_key: {file: hush}\n"),
+                ('line 7: "mask_key" has no value', FIRST + "  mask_key:\n"),
+                ("line 7.*undefined alias.*quotes", FIRST + "  mask_key: *hush\n"),
+                ("line 7: .* needs quotes", FIRST + "  mask_key: !hush\n"),
+                ("line 7: the key is not a name", FIRST + "  mask_key=hush: a\n"),
+                ("line 7.*single quotes", FIRST + '  mask_key: "hush\\."\n'),
+                ("line 7.*with spaces", FIRST + "\tmask_key: hush\n"),
+                ("line 7.*UTF-8", FIRST.encode() + b"  mask_key: hush\xe4\n"),
+                ("has no keys", "")):
+            self.assert_refused(pattern, content, EMPTY="")
+        self.assert_refused("RELAY_KAFKA_SECRETS, line 2: ", **VARIABLES, RELAY_KAFKA_SECRETS="a=b\nhush")
+
+    def test_a_large_file_is_refused(self):
+        aliases = "a0: &a0 " + "x" * 5000 + "".join(f"\na{i + 1}: &a{i + 1} [*a{i}, *a{i}, *a{i}]" for i in range(9))
+        self.assert_refused("more than 1 MB", FIRST + "#" * (1 << 20))
+        self.assert_refused("more than 1 MB when its aliases", aliases)
+        self.assert_refused("nested too deeply", "a: &a [*a]")
+        self.assert_refused("nested too deeply", "[" * 5000)
