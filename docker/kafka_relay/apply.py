@@ -100,10 +100,11 @@ def apply(read_settings: Callable[[], Settings], permission: Permission) -> None
         try:
             settings = read_settings()
             apply_settings(session, settings, permission)
-        except Problem as problem:
+        except Exception as error:
             with suppress(Problem):
                 if find_config_file() and session.has_own_server():
-                    session.remember({"applied_for_start": None, "refusal": problem.message})
+                    session.remember({"applied_for_start": None,
+                                      "refusal": error.message if isinstance(error, Problem) else None})
             raise
     print(f'kafka-relay: relay "{settings.relay.name}" and its pipeline'
           + ("s agree with the file" if settings.is_file else " agree with the variables"), flush=True)

@@ -67,8 +67,8 @@ class Cluster:
                 for holder in CATALOGS for name, value in self.find_changes(holder).items()]
 
     def list_set_by_sql(self) -> list[str]:
-        return [name for holder in CATALOGS for name in self.present[holder]
-                if name not in self.wanted[holder] and name not in self.memory.get(holder, {})]
+        return [name for holder in CATALOGS for name, value in self.present[holder].items()
+                if value != self.wanted[holder].get(name) and name not in self.find_changes(holder)]
 
     def list_unwritten(self) -> list[str]:
         """Returns the lines that the file needs to keep what the variables have set."""

@@ -60,7 +60,7 @@ def qualify_tables(options: Options, place: str) -> Options:
         name = f"public.{key}" if re.fullmatch(r'([^."]|"[^"]*")*', key) else key
         if name in tables:
             raise Problem(f"{place} names the table {name} twice")
-        if not isinstance(value, dict):
+        if not isinstance(value, dict | None):
             raise Problem(f"{place} has no options for the table {name}", hint="Give it options, or remove it.")
         tables[name] = value
     return options | {"tables": tables}

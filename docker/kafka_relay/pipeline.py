@@ -75,7 +75,8 @@ class PipelineStep:
 
     @property
     def options(self) -> Options:
-        return drop_nulls(merge(self.wanted.defaults, merge(self.memory[CONNECTOR] or {}, self.wanted.given)))
+        options = drop_nulls(merge(self.wanted.defaults, merge(self.memory[CONNECTOR] or {}, self.wanted.given)))
+        return options | ({"tables": drop_nulls(options["tables"])} if isinstance(options.get("tables"), dict) else {})
 
     @property
     def earlier(self) -> Options:
@@ -161,7 +162,7 @@ class PipelineStep:
         earlier, wanted = self.earlier.get("tables", {}), self.options.get("tables", {})
         if not isinstance(wanted, dict):
             raise Problem(f'{self.wanted.node.place}: "tables" must have the name of each table with its options')
-        return [(name, earlier.get(name, {}), wanted.get(name)) for name in [*omit(earlier, wanted), *wanted]]
+        return [(name, earlier.get(name) or {}, wanted.get(name)) for name in [*omit(earlier, wanted), *wanted]]
 
     def find_changes(self, before: State) -> Options:
         earlier, wanted = omit(self.earlier, NOT_ALTERED), omit(self.options, NOT_ALTERED)

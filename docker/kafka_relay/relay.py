@@ -7,7 +7,7 @@ from .problems import Problem, refuse_key
 from .session import Session, SqlProblem
 from .settings import FILE_RELAY_DEFAULTS, SOURCE_KEYS, Relay, Settings
 from .texts import add_parameter
-from .volume import CERTIFICATES, PASSFILE
+from .volume import CERTIFICATES, PASSFILE, has_access
 
 # What the extension does without these options
 UNSET: Options = {"event_triggers": True, "set_replica_identity": False, "store": True, "confirm": "disk"}
@@ -140,9 +140,13 @@ class RelayStep:
         return [Objection(f"source: {text}") for text in texts]
 
     def object_to_url(self, conninfo: str) -> list[Objection]:
-        """alter_relay() would install the relay's objects in whichever database the string names."""
-        if (not self.row or self.row["released"] or self.conninfo == self.present_conninfo
-                or "login" in self.options or self.finds_relay(conninfo)):
+        """Raises an error if a new address, password or CA doesn't work.
+
+        alter_relay() would install the relay's objects in whichever database the string names.
+        """
+        if not self.row or self.conninfo == self.present_conninfo and has_access(self.settings.access):
+            return []
+        if self.row["released"] or "login" in self.options or self.finds_relay(conninfo):
             return []
         return [Objection('source: "url" leads to a database that this relay has not followed')]
 

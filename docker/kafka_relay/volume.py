@@ -34,9 +34,23 @@ def replace_file(path: Path, line: str) -> None:
     os.replace(draft, path)
 
 
+def format_password(password: str) -> str:
+    return "*:*:*:*:" + password.replace("\\", "\\\\").replace(":", "\\:")
+
+
 def write_password(folder: Path, password: str) -> None:
     """Each new connection to the source reads the file, so a password changes without SQL, also during a copy."""
-    replace_file(folder / PASSFILE, "*:*:*:*:" + password.replace("\\", "\\\\").replace(":", "\\:"))
+    replace_file(folder / PASSFILE, format_password(password))
+
+
+def has_access(access: Access) -> bool:
+    """Does the volume have this password and this CA already?"""
+    lines = {PASSFILE: access.password and format_password(access.password), CERTIFICATES: access.ca}
+    try:
+        return all((find_folder() / name).read_text(errors="surrogateescape") == line + "\n"
+                   for name, line in lines.items() if line)
+    except OSError:
+        return False
 
 
 def write_files(access: Access) -> None:

@@ -6,6 +6,7 @@ file of another one could remove a mask. A file with the settings has guards, an
 import os
 import threading
 import time
+import traceback
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -100,8 +101,8 @@ class Watcher:
                 continue
             try:
                 apply(self.read_settings, Permission(()))
-            except (Problem, OSError) as problem:
-                log(str(problem))
+            except Exception as error:
+                log(str(error) if isinstance(error, Problem) else traceback.format_exc())
                 say(f"{'the file is' if find_config_file() else 'the variables are'} not applied yet. "
                     f"Trying again in {pause} s.")
                 if not self.wait_until(self.reload_files, pause):

@@ -62,7 +62,6 @@ $source->safe_psql('postgres', $script =~ /^0: (.*)/s ? $1 : die $script);
 $plan = $container->run_script([ 'plan', @stage ]);
 like($plan, qr/^0: .*in clear: id\n +hashed: email\n +omitted: iban\n.*to the topics of an outbox/s,
 	"after the page's steps the plan lacks nothing");
-note $plan;
 
 $container->start;
 $container->health_becomes(qr/^0: healthy/, 'the container runs');
@@ -84,7 +83,9 @@ is(query($relay, <<'SQL'), '', 'the ACLs suffice');
 SELECT item, found FROM kafka.pipelines, kafka.check('events', pipeline) WHERE found ~ 'ACL' OR "check".state = 'missing'
 SQL
 like($container->run_script(['plan']), qr/^0: Nothing would change/, 'the next plan is empty');
-note $container->run_script(['status']);
+like($container->run_script(['apply'], SOURCE_PASSWORD => 'mistyped'), qr/^3: .*password authentication failed/s,
+	'a mistyped password is refused');
+like(slurp_file($relay->data_dir . '/kafka-relay.pgpass'), qr/not_to_be_shown/, 'the relay keeps its password');
 
 $container->lose_volume;
 query($source, q(INSERT INTO outbox VALUES (2, 'order', '1', 'OrderPaid', '{"total": 6}'); DELETE FROM outbox));

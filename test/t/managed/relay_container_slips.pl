@@ -137,7 +137,7 @@ foreach my $case (
 		"needs permission: $objection");
 }
 foreach my $case (
-	[ 'resend_history', 'resend_histroy', qr/line 15: options?.*"resend_histroy".*meant the option "resend_history"/s ],
+	[ 'resend_history', 'resend_histroy', qr/line 15: .*"resend_histroy".*meant the option "resend_history"/s ],
 	[ 'mask: {card',    'msak: {card',    qr/line 21: .*"msak".*meant the option "mask"/s ],
 	[ 'store: true',    'pasword: not_to_be_shown', qr/line 6: unrecognized key "pasword".*meant "password"/s ],
 	[ 'confirm:',       'confrim:',                 qr/line 7: unrecognized key "confrim".*meant "confirm"/s ],

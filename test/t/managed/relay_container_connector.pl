@@ -1,0 +1,80 @@
+# A pipeline of the container's file takes over from a connector, as doc/container.md says. A slot at the source stands
+# for the connector.
+use strict;
+use warnings;
+
+use Container;
+use JSON::PP ();
+use ManagedSource;
+use PostgreSQL::Test::Utils qw(slurp_file);
+use Takeover qw(list_offsets);
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+
+query($source, <<'SQL');
+CREATE TABLE orders (id serial PRIMARY KEY, card text DEFAULT '4111', email text DEFAULT 'a@example.com');
+CREATE PUBLICATION dbz FOR ALL TABLES;
+SELECT pg_create_logical_replication_slot('debezium', 'pgoutput');
+INSERT INTO orders DEFAULT VALUES;
+SQL
+my $container = Container->new('relay', { URL => address_of($source), BROKERS => broker() });
+my $relay     = $container->{node};
+my $file      = <<'END';
+name: heir
+source:
+  url: ${URL}
+  password: {file: password}
+  include: public\..*
+kafka:
+  bootstrap.servers: ${BROKERS}
+pipelines:
+  heir_orders:
+    connector: shop.properties
+    tables: {orders: {mask: {email: omit}}}
+END
+$container->write_file($file);
+$container->write_file('not_to_be_shown', 'password');
+$container->write_file(<<'END' =~ s/\n/\r\n/gr, 'shop.properties');
+connector.class=io.debezium.connector.postgresql.PostgresConnector
+plugin.name=pgoutput
+database.dbname=postgres
+database.password=not_to_be_shown
+topic.prefix=inherited
+publication.name=dbz
+table.include.list=public.orders
+column.exclude.list=public.orders.card
+key.converter=org.apache.kafka.connect.json.JsonConverter
+key.converter.schemas.enable=false
+value.converter=org.apache.kafka.connect.json.JsonConverter
+value.converter.schemas.enable=false
+END
+
+like($container->run_script([ 'plan', Container::list_stage_settings() ]), qr/^0: .*takes over from its connector/s,
+	'the first plan names the takeover');
+$container->start;
+$container->health_becomes(qr/^0: healthy\n.*"heir_orders": running: waits for the connector's offset/s,
+	'the pipeline waits');
+
+query($source, 'INSERT INTO orders DEFAULT VALUES');
+$container->write_file(JSON::PP::encode_json((grep { $_->{messageType} eq 'COMMIT' } list_offsets($source))[-1]),
+	'offset.json');
+query($source, 'INSERT INTO orders DEFAULT VALUES');
+$container->write_file("$file    start_offset: {file: offset.json}\n");
+like($container->run_script(['plan']), qr/^0: pipeline "heir_orders"\n  ~ it begins at the connector's offset\n\z/,
+	'the plan has only the offset');
+like($container->run_script(['apply']), qr/^0: .*sends what the source has committed after/s, 'the offset is taken');
+catch_up($relay);
+is_deeply([ map { value($_)->{after} } consume('inherited.public.orders') ], [ { id => 3 } ],
+	'the pipeline goes on there, with the masks of the connector and of the file');
+like($container->run_script(['plan']), qr/^0: Nothing would change/, 'the connector and its offset can stay');
+
+$container->write_file('not_to_be_shown_2', 'password');
+wait_until { slurp_file($relay->data_dir . '/kafka-relay.pgpass') =~ /_2$/ } 'the new password';
+
+$container->kill_all;
+unlike(slurp_file($_), qr/not_to_be_shown/, 'no password is in ' . s{.*/}{}r)
+  foreach "$container->{folder}/outputs", $relay->logfile;
+$source->stop;
+done_testing();
