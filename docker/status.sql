@@ -19,7 +19,8 @@
 	\pset tuples_only on
 	WITH item (list, view, line) AS (
 		SELECT 1, 'kafka.relay_progress', concat_ws(', ', format('table %s: %s', "table", phase),
-			rows_done || coalesce(' of about ' || rows_total, '') || ' rows', round(remaining_seconds::numeric) || ' s left')
+			rows_done || coalesce(' of about ' || rows_total, '') || ' rows',
+			round(remaining_seconds::numeric) || ' s left')
 		FROM kafka.relay_progress WHERE phase <> 'done'
 		UNION ALL
 		SELECT 2, 'kafka.stat_progress_snapshots', concat_ws(', ',

@@ -17,7 +17,8 @@ my $password = q(not_to_be_shown: \a 'b' #c);
 my $files    = $source->data_dir . '/server';
 
 unlink $source->data_dir . '/pg_hba.conf';
-append_to_file($source->data_dir . '/pg_hba.conf', "local all all trust\nhostssl all relay 127.0.0.1/32 scram-sha-256\n");
+append_to_file($source->data_dir . '/pg_hba.conf',
+	"local all all trust\nhostssl all relay 127.0.0.1/32 scram-sha-256\n");
 system_or_bail(qw(openssl req -x509 -nodes -newkey rsa:2048 -subj /CN=127.0.0.1),
 	'-keyout', "$files.key", '-out', "$files.crt");
 $source->append_conf('postgresql.conf', 'ssl = on');
@@ -38,7 +39,8 @@ my @stage     = Container::list_stage_settings();
 # The file gets our addresses and CA, Confluent Cloud's mechanism, and as many replicas as there are brokers.
 my $file = slurp_file(dirname(__FILE__) . '/../../../examples/relay_production.yaml');
 $file =~ s{db\.example/shop}{127.0.0.1:@{[ $source->port ]}/postgres};
-$file =~ s{kafka\.example:9096}{@{[ $locked->listener('SASL_SSL') ]}\n  ssl.ca.pem: {file: @{[ $locked->file('ca.pem') ]}}};
+$file =~ s/kafka\.example:9096/$locked->listener('SASL_SSL')/e;
+$file =~ s/^kafka:\n\K/'  ssl.ca.pem: {file: ' . $locked->file('ca.pem') . "}\n"/me;
 $file =~ s/SCRAM-SHA-512/PLAIN/;
 $file =~ s/factor: 3/factor: 1/g;
 $file =~ s/^metrics: .*//m;
@@ -80,7 +82,8 @@ is_deeply([ map { $_->{after} } read_values('shop.public.orders') ],
 	[ { id => 1, customer => 1, state => 'paid', total => '5' } ], 'a change has only the allowed columns');
 is_deeply([ read_values('outbox.event.order') ], [ { total => 5 } ], 'the outbox sends its event');
 is(query($relay, <<'SQL'), '', 'the ACLs suffice');
-SELECT item, found FROM kafka.pipelines, kafka.check('events', pipeline) WHERE found ~ 'ACL' OR "check".state = 'missing'
+SELECT item, found FROM kafka.pipelines, kafka.check('events', pipeline)
+WHERE found ~ 'ACL' OR "check".state = 'missing'
 SQL
 like($container->run_script(['plan']), qr/^0: Nothing would change/, 'the next plan is empty');
 like($container->run_script(['apply'], SOURCE_PASSWORD => 'mistyped'), qr/^3: .*password authentication failed/s,

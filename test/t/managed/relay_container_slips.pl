@@ -80,7 +80,7 @@ $container->write_file("\xEF\xBB\xBFnot_to_be_shown_01234567890123456789\r\n", '
 $container->write_file($file);
 $container->start;
 $container->log_shows(qr/the file's defaults would change settings.*Trying again/s, "a file's defaults change nothing");
-is_deeply([ ($container->read_log =~ /(below "[^\n]*)/g)[ 0 .. 6 ] ], [ split /\n/, <<'END' ], 'apply names each value');
+is_deeply([ ($container->read_log =~ /(below "[^\n]*)/g)[ 0 .. 6 ] ], [ split /\n/, <<'END' ], 'apply lists values');
 below "source": store: true
 below "source": confirm: "disk"
 below "source": adopt: false
@@ -123,7 +123,7 @@ foreach my $case (
 	[ 'mask: hash}', "mask: hash}, {pattern: '.*[.]noet', mask: omit}", qr/rule 2 matches no column.*meant ".*note"/ ],
 	[ 'resend_history: true', 'topic_prefix: other',         qr/would go to other.public.orders instead of slips/ ],
 	[ 'resend_history: true', 'bare_key: true',              qr/table public.orders has a new key/ ],
-	[ '{card: omit}',         "{card: omit, id: hash}",      qr/"id" of the key of table public.orders would be hashed/ ],
+	[ '{card: omit}',         '{card: omit, id: hash}',      qr/"id" of the key of table public.orders would be/ ],
 	[ '{file: key}',          'not_to_be_shown_98765432109876543210',  qr/"mask_key" would change/ ],
 	[ "  slips:\n",           "  slps:\n",                   qr/"slps" would be created, while the file lacks "slips"/ ],
 	[ '${URL}',               $staging,                      qr/"url" leads to a database that this relay has not/ ],

@@ -25,8 +25,8 @@ class OptionsTest(unittest.TestCase):
 
     def test_masks_change_by_column(self):
         present = {"mask": {"card": "omit", "by_sql": "hash", "kept": "omit"}}
-        self.assertEqual(find_table_changes({"mask": {"card": "omit"}}, {"mask": {"pin": "omit"}}, present, ["kept"], []),
-                         {"mask": {"by_sql": "hash", "pin": "omit"}})
+        changes = find_table_changes({"mask": {"card": "omit"}}, {"mask": {"pin": "omit"}}, present, ["kept"], [])
+        self.assertEqual(changes, {"mask": {"by_sql": "hash", "pin": "omit"}})
 
     def test_the_former_name_of_a_masked_column_changes_nothing(self):
         in_file = {"mask": {"card": "omit"}}
