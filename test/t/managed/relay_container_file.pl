@@ -1,5 +1,5 @@
-# One file describes a container's relay and pipelines: the plan before the first start, a second apply, a refused slip,
-# and an empty volume. relay_container_slips.pl has the other guards.
+# One file describes a container's relay and pipelines: a plan, a second apply, a refused slip, and an empty volume.
+# relay_container_slips.pl has the other guards.
 use strict;
 use warnings;
 
@@ -54,22 +54,22 @@ sub list_rows
 	  map { value($_) } map { consume("$_.public.orders") } qw(filed filed_audit);
 }
 
-$container->write_file($file);
-my $plan = $container->run_script([ 'plan', Container::list_stage_settings() ]);
-my $expected = <<'END';
-pipeline "filed"
-  + it is created
-  + table public.orders, to filed.public.orders
-      in clear: id
-      omitted: card
-  + snapshot of table public.orders, about 2 rows
-  + topic filed.public.orders
-END
-like($plan, qr/^0: .*\Q$expected\E/s, 'the plan before the first start has tables, columns, snapshots and topics');
-is(list_leftovers($source), '', 'the plan leaves nothing at the source');
-
+$container->write_file($file =~ s/  filed_audit:.*//sr);
 $container->start;
 $container->log_shows(qr/agree with the file/, 'the first start applies the file');
+
+$container->write_file($file);
+is($container->run_script(['plan']), <<'END', 'the plan has tables, columns, snapshots and topics');
+0: pipeline "filed_audit"
+  + it is created
+  + table public.orders, to filed_audit.public.orders
+      in clear: id
+      truncated to 1: card
+  + snapshot of table public.orders, about 2 rows
+  + topic filed_audit.public.orders
+END
+is(query($relay, 'SELECT pipeline FROM kafka.pipelines'), 'filed', 'the plan creates no pipeline');
+like($container->run_script(['apply']), qr/^0: /, 'apply adds the pipeline');
 is(list_rows(), 'r:1 r:2 r:1:4 r:2:4', 'both pipelines send with their masks');
 is(query($relay, <<'SQL'), 'false|kafka|false|t', 'the file has the recommended defaults');
 SELECT store, confirm, p.options -> 'resend_history', 'compression.type=lz4' = ANY (srvoptions)

@@ -64,6 +64,8 @@ $source->safe_psql('postgres', $script =~ /^0: (.*)/s ? $1 : die $script);
 $plan = $container->run_script([ 'plan', @stage ]);
 like($plan, qr/^0: .*in clear: id\n +hashed: email\n +omitted: iban\n.*to the topics of an outbox/s,
 	"after the page's steps the plan lacks nothing");
+is(query($source, 'SELECT (SELECT count(*) FROM pg_replication_slots), count(*) FROM pg_publication'), '0|0',
+	'a plan creates nothing at the source');
 
 $container->start;
 $container->health_becomes(qr/^0: healthy/, 'the container runs');
