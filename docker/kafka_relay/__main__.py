@@ -95,6 +95,8 @@ def main() -> int:
         sys.stdout.flush()
         log(str(problem))
         return problem.status
+    except BrokenPipeError:
+        return 1
     return 0
 
 

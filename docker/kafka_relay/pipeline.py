@@ -13,7 +13,7 @@ from .settings import Pipeline, Settings
 
 # The keys of the memory, by the variables of the first version
 OPTIONS, CONNECTOR = "RELAY_OPTIONS", "RELAY_CONNECTOR"
-FACTS = OPTIONS, CONNECTOR, "options_from_file", "held"
+FACTS = OPTIONS, CONNECTOR, "options_from_file", "has_own_include", "held"
 
 OWN_NAMES = re.compile(r"transactional ids|topic .*[.]progress")
 
@@ -91,7 +91,8 @@ class PipelineStep:
             self.session.remember({"pipelines": others | {self.name: drop_nulls(self.memory | facts)}})
 
     def remember_options(self) -> None:
-        self.remember({OPTIONS: self.options, "options_from_file": self.is_file or None, "held": None})
+        self.remember({OPTIONS: self.options, "options_from_file": self.is_file or None, "held": None,
+                       "has_own_include": "include" in self.wanted.given or None})
 
     def locate(self, message: str) -> str:
         """Returns the place in the file of the key that a message of the extension names."""

@@ -80,7 +80,7 @@ class Plan:
             yield "~ it begins at the connector's offset"
         yield from (f"~ {line}" for line in outcome.changes)
         if not after and not step.exists and not outcome.is_heir:
-            yield from (f"+ {row.item}" for row in outcome.rows if row.item.startswith("table ") and row.state == "ok")
+            yield from (f"+ table {name}" for name in outcome.list_planned_tables())
         if after:
             yield from describe_tables(before, after)
             joined = set(after.tables) - set(before.tables) if after.options.get("snapshot") == "initial" else set()
@@ -90,7 +90,8 @@ class Plan:
                 yield from (f"! warning {kind}: {reason}" for kind, reason in after.list_new_warnings(before))
         yield from (f"+ {row.item}" for row in outcome.rows
                     if row.found == "it will be created" and not OWN_NAMES.fullmatch(row.item))
-        yield from (f"= set by SQL, and stays: {line}" for line in outcome.set_by_sql)
+        origin = "SQL or by table_rules" if "table_rules" in before.options else "SQL"
+        yield from (f"= set by {origin}, and stays: {line}" for line in outcome.set_by_sql)
 
     def list_warnings(self, outcome: Outcome) -> Iterator[Problem]:
         yield from outcome.warnings

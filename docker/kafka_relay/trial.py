@@ -31,6 +31,10 @@ class Outcome:
     warnings: list[Problem] = field(default_factory=list)
     set_by_sql: list[str] = field(default_factory=list)
 
+    def list_planned_tables(self) -> list[str]:
+        return list(dict.fromkeys(row.item.removeprefix("table ") for row in self.rows
+                                  if row.item.startswith("table ") and row.state == "ok"))
+
 
 def object_to_new_rules(step: PipelineStep, earlier: Options, findings: list[Problem], tables: list[str]
                         ) -> list[Objection]:
@@ -59,23 +63,31 @@ def alter_pipeline(outcome: Outcome, awaits_tables: bool) -> list[Objection]:
     after = outcome.after = read_state(step.session, step.name)
     before.options |= step.memory["held"] or {}
     texts = object_to_change(before, after, step.session.split_pattern)
+    if (step.memory["has_own_include"] and "include" not in step.wanted.given
+            and after.options.get("include") != before.options.get("include")):
+        texts.append('its "include" is gone, so it would send all tables of the source')
     objections = [Objection(f'pipeline "{step.name}": {text}') for text in texts]
     if awaits_tables:
         return objections
     return objections + object_to_new_rules(step, before.options, outcome.warnings, list(after.tables))
 
 
-def preview_pipeline(step: PipelineStep, options: Options) -> State:
-    """Creates a pipeline in the caller's transaction. There it can't have outboxes, so these are added to its state."""
+def preview_pipeline(step: PipelineStep, options: Options, planned: list[str]) -> State:
+    """Creates a pipeline in the caller's transaction. There it can't have outboxes, so these are added to its state.
+
+    planned: the tables that kafka.check() has found for it
+    """
     session, tables = step.session, options.get("tables", {})
     outboxes = [name for name, given in tables.items() if given.get("route") == "outbox"]
-    if outboxes and "include" in options:
-        names = session.fetch_list(LIST_TABLE_NAMES, outboxes)
-        options = options | {"exclude": [*as_list(options.get("exclude")), *map(re.escape, names)]}
+    patterns = [*map(re.escape, session.fetch_list(LIST_TABLE_NAMES, outboxes)),
+                *(rule["pattern"] for rule in list_rules(options, "table_rules")
+                  if rule["options"].get("route") == "outbox")]
+    if patterns and "include" in options:
+        options = options | {"exclude": as_list(options.get("exclude")) + patterns}
     session.run("CALL kafka.create_pipeline(%s, 'events', options => %s)", step.name,
                 options | {"tables": omit(tables, outboxes)})
     state = read_state(session, step.name)
-    state.tables |= {step.find_table(name) or name: Table(None, None, None) for name in outboxes}
+    state.tables |= {name: Table(None, None, None) for name in planned if patterns and name not in state.tables}
     return state
 
 
@@ -176,9 +188,8 @@ class Trial:
             return
         if not outcome.is_heir:
             findings = [Problem(f"{row.item}: {row.found}", hint=row.hint) for row in outcome.rows]
-            tables = [row.item.removeprefix("table ") for row in outcome.rows if row.item.startswith("table ")]
-            self.objections += object_to_new_rules(step, {}, findings, tables)
+            self.objections += object_to_new_rules(step, {}, findings, outcome.list_planned_tables())
         if shows_new and not outcome.is_heir and "start_slot" not in options:
             # kafka.check() has the verdict. The call only shows the columns, and refuses more in a transaction.
             with suppress(Problem), self.session.transaction():
-                outcome.after = preview_pipeline(step, options)
+                outcome.after = preview_pipeline(step, options, outcome.list_planned_tables())

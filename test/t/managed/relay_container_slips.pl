@@ -118,6 +118,7 @@ my $staging = address_of($source, 'staging');
 foreach my $case (
 	[ 'include: public\..*',      'include: public\.orders', qr/table public.items would no longer be sent/ ],
 	[ 'include: .*',              'include: public\.orders', qr/table public.items would no longer be sent/ ],
+	[ 'include: .*',              '',                        qr/its "include" is gone/ ],
 	[ 'exclude: public\.secrets', '',                        qr/"exclude" no longer has "public..secrets"/ ],
 	[ 'mask: hash',               'mask: none',              qr/"phone" of table public.orders would be sent in clear/ ],
 	[ 'mask: hash}', "mask: hash}, {pattern: '.*[.]noet', mask: omit}", qr/rule 2 matches no column.*meant ".*note"/ ],
