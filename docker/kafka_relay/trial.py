@@ -31,9 +31,9 @@ class Outcome:
     warnings: list[Problem] = field(default_factory=list)
     set_by_sql: list[str] = field(default_factory=list)
 
-    def list_planned_tables(self) -> list[str]:
+    def list_planned_tables(self, states: tuple[str, ...] = ("ok",)) -> list[str]:
         return list(dict.fromkeys(row.item.removeprefix("table ") for row in self.rows
-                                  if row.item.startswith("table ") and row.state == "ok"))
+                                  if row.item.startswith("table ") and row.state in states))
 
 
 def object_to_new_rules(step: PipelineStep, earlier: Options, findings: list[Problem], tables: list[str]
@@ -188,7 +188,7 @@ class Trial:
             return
         if not outcome.is_heir:
             findings = [Problem(f"{row.item}: {row.found}", hint=row.hint) for row in outcome.rows]
-            self.objections += object_to_new_rules(step, {}, findings, outcome.list_planned_tables())
+            self.objections += object_to_new_rules(step, {}, findings, outcome.list_planned_tables(("ok", "warning")))
         if shows_new and not outcome.is_heir and "start_slot" not in options:
             # kafka.check() has the verdict. The call only shows the columns, and refuses more in a transaction.
             with suppress(Problem), self.session.transaction():
