@@ -116,8 +116,8 @@ def list_kafka_nodes(values: dict[str, str]) -> Iterator[tuple[str, Node]]:
     properties, secrets = (parse_properties(name, values.get(name, ""))
                            for name in ("RELAY_KAFKA_PROPERTIES", "RELAY_KAFKA_SECRETS"))
     for name in properties.keys() & secrets.keys():
-        raise Problem(f'RELAY_KAFKA_PROPERTIES: "{name}" is in RELAY_KAFKA_SECRETS too',
-                      hint="Keep it there if it is an option of a user mapping, such as a password.")
+        raise Problem(f'RELAY_KAFKA_PROPERTIES: "{name}" is in RELAY_KAFKA_SECRETS too, for a user mapping',
+                      hint="Keep a secret, such as a password, only there, and any other option only here.")
     yield from (properties | dict(list_nodes(values, {"RELAY_BROKERS": "bootstrap.servers"}))).items()
     yield from secrets.items()
 
