@@ -10,7 +10,8 @@ from .texts import add_parameter
 from .volume import CERTIFICATES, PASSFILE, has_access
 
 # What the extension does without these options
-UNSET: Options = {"event_triggers": True, "set_replica_identity": False, "store": True, "confirm": "disk"}
+UNSET: Options = {"event_triggers": True, "set_replica_identity": False, "store": True, "confirm": "disk",
+                  "login": "password"}
 
 READ_ONLY = "25006"
 
@@ -146,13 +147,15 @@ class RelayStep:
         """
         if not self.row or self.conninfo == self.present_conninfo and has_access(self.settings.access):
             return []
-        if self.row["released"] or "login" in self.options or self.finds_relay(conninfo):
+        if self.row["released"] or self.finds_relay(conninfo):
             return []
         return [Objection('source: "url" leads to a database that this relay has not followed')]
 
     def finds_relay(self, conninfo: str) -> bool:
+        login = (self.present | self.find_changes())["login"]
+        values = [self.wanted.name, conninfo, *([login] if login not in (None, UNSET["login"]) else [])]
         with self.session.transaction():
-            return bool(self.session.fetch("SELECT kafka.relay_finds_lost(%s, %s)", self.wanted.name, conninfo))
+            return bool(self.session.fetch(f"SELECT kafka.relay_finds_lost(%s{', %s' * (len(values) - 1)})", *values))
 
     def will_adopt(self, conninfo: str) -> bool:
         return not self.row and self.wanted.options.get("adopt") is True and self.finds_relay(conninfo)
