@@ -36,5 +36,5 @@ pipelines:
     transactional_id_prefix: relay
     topic_partitions: 6
     topic_replication_factor: 3
-    tables:
-      outbox: {route: outbox}
+    table_rules:
+      - {pattern: 'public\.outbox', options: {route: outbox}}

@@ -22,7 +22,7 @@ PIPELINE_DEFAULTS: Options = {"follow": "name", "auto_repair": "all", "snapshot"
 
 # The variables are older than these recommendations, and keep their own defaults.
 FILE_PIPELINE_DEFAULTS: Options = {"resend_history": False}
-FILE_RELAY_DEFAULTS: Options = {"store": False, "confirm": "kafka", "adopt": True}
+FILE_RELAY_DEFAULTS: Options = {"store": "auto", "confirm": "kafka", "adopt": True}
 FILE_KAFKA_DEFAULTS = {"compression.type": "lz4"}
 
 SWITCHES = {"yes": True, "on": True, "no": False, "off": False}

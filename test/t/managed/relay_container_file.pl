@@ -71,7 +71,7 @@ END
 is(query($relay, 'SELECT pipeline FROM kafka.pipelines'), 'filed', 'the plan creates no pipeline');
 like($container->run_script(['apply']), qr/^0: /, 'apply adds the pipeline');
 is(list_rows(), 'r:1 r:2 r:1:4 r:2:4', 'both pipelines send with their masks');
-is(query($relay, <<'SQL'), 'false|kafka|false|t', 'the file has the recommended defaults');
+is(query($relay, <<'SQL'), '"auto"|kafka|false|t', 'the file has the recommended defaults');
 SELECT store, confirm, p.options -> 'resend_history', 'compression.type=lz4' = ANY (srvoptions)
 FROM kafka.relay, kafka.pipeline p, pg_foreign_server WHERE p.name = 'filed'
 SQL

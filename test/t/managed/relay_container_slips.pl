@@ -203,6 +203,13 @@ SQL
 is(query($relay, q(SELECT count(*), min(options ->> 'retained_checkpoints') FROM kafka.pipelines)), '2|7',
 	'a pipeline and an option of SQL stay');
 
+$file =~ s/^  slips:\n\K/    table_rules: [{pattern: 'crm[.].*', options: {mask: {account: omit}}}]\n/m;
+like(run_with(apply => $file =~ s/crm\[/cmr[/r), qr/^3: .*"table_rules" the pattern .* matches no table/s,
+	'a mistyped table rule is refused');
+like(run_with(apply => $file), qr/^0: /, 'a table rule that matches needs no permission');
+like(run_with(apply => $file =~ s/ +table_rules:.*\n//r), qr/^3: .*no longer gives the mask of column "account"/s,
+	'a lost table rule is refused');
+
 $file =~ s/include: \[public[^\n]*/include: public\\..*/;
 like($container->allow(run_with(apply => $file)), qr/^0: /, 'the hint takes a table out of the relay');
 wait_until { query($relay, q(SELECT to_regclass('crm.users'))) eq '' } 'the end of the copy';

@@ -50,7 +50,7 @@ class SettingsTest(unittest.TestCase):
 
     def test_a_file_has_the_recommended_defaults(self):
         settings = self.read(FIRST)
-        self.assertEqual(settings.relay.options, {"store": False, "confirm": "kafka", "adopt": True})
+        self.assertEqual(settings.relay.options, {"store": "auto", "confirm": "kafka", "adopt": True})
         self.assertEqual(settings.kafka_defaults, {"compression.type": "lz4"})
         self.assertEqual([(pipeline.name, pipeline.defaults) for pipeline in settings.pipelines], [
             ("shop", {"include": r"public\..*", "follow": "name", "auto_repair": "all", "snapshot": "initial",
