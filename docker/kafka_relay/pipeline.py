@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from .guards import Column, State, Table
+from .guards import Column, State, Table, list_rules
 from .options import (NOT_ALTERED, UNSET, Options, as_list, drop_nulls, find_changes, find_table_changes,
                       list_differing_defaults, make_resets, merge, omit, qualify_tables, show)
 from .problems import Problem, format_message, log
@@ -16,6 +16,11 @@ OPTIONS, CONNECTOR = "RELAY_OPTIONS", "RELAY_CONNECTOR"
 FACTS = OPTIONS, CONNECTOR, "options_from_file", "has_own_include", "held"
 
 OWN_NAMES = re.compile(r"transactional ids|topic .*[.]progress")
+
+FIND_RULE = """
+SELECT min(number) FROM unnest(%s::text[]) WITH ORDINALITY r (pattern, number),
+    pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+WHERE c.oid = to_regclass(%s) AND concat(nspname, '.', relname) ~* ('^(?:' || pattern || ')$')"""
 
 
 @dataclass
@@ -249,6 +254,12 @@ class PipelineStep:
                       for key in list_differing_defaults({}, wanted or {}, earlier, options)]
         return lines
 
+    def find_rule_options(self, table: str) -> Options:
+        """Returns what the first matching rule of table_rules gives a table."""
+        rules = list_rules(self.options, "table_rules")
+        number = self.session.fetch(FIND_RULE, [rule["pattern"] for rule in rules], table) if rules else None
+        return rules[number - 1]["options"] if number else {}
+
     def list_set_by_sql(self, state: State) -> list[str]:
         """Returns the options that the file doesn't have, or has with another value."""
         wanted = self.options
@@ -256,7 +267,7 @@ class PipelineStep:
                  if value != wanted.get(key, UNSET.get(key)) and key != "continue_source"]
         of_tables = {self.find_table(name): options for name, options in wanted.get("tables", {}).items()}
         for table, options in state.table_options.items():
-            given = of_tables.get(table, {})
+            given = merge(self.find_rule_options(table), of_tables.get(table, {}))
             lines += [f"{key} of table {table}: {show(value)}" for key, value in omit(options, ["mask"]).items()
                       if value != given.get(key)]
             lines += [f'{"kept mask" if column in state.kept_masks[table] else "mask"} of column "{column}" of table '

@@ -90,7 +90,7 @@ class Plan:
                 yield from (f"! warning {kind}: {reason}" for kind, reason in after.list_new_warnings(before))
         yield from (f"+ {row.item}" for row in outcome.rows
                     if row.found == "it will be created" and not OWN_NAMES.fullmatch(row.item))
-        origin = "SQL or by table_rules" if "table_rules" in before.options else "SQL"
+        origin = "SQL or by a former rule" if "table_rules" in before.options else "SQL"
         yield from (f"= set by {origin}, and stays: {line}" for line in outcome.set_by_sql)
 
     def list_warnings(self, outcome: Outcome) -> Iterator[Problem]:
