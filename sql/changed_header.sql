@@ -54,6 +54,7 @@ SELECT pg_temp.sent();
 
 SELECT kafka.alter_pipeline('regress_changed', '{"changed_header": "pg.op"}');
 SELECT kafka.alter_pipeline('regress_changed', '{"unchanged_header": ""}');
+SELECT kafka.alter_pipeline('regress_changed', '{"changed_header": "columns", "unchanged_header": "columns"}');
 
 CALL kafka.drop_pipeline('regress_changed');
 DROP TABLE users;

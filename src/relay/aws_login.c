@@ -74,14 +74,15 @@ tk_sign_conninfo(const char *conninfo)
 	const char *port = tk_get_conninfo_value(conninfo, "port", "5432");
 	const char *user = tk_get_conninfo_value(conninfo, "user", "");
 	const char *sslmode = tk_get_conninfo_value(conninfo, "sslmode", "");
+	bool		has_tls = strcmp(sslmode, "require") == 0 || strcmp(sslmode, "verify-ca") == 0 ||
+	strcmp(sslmode, "verify-full") == 0;
 	const char *token;
 
-	if (host[0] == '\0' || host[0] == '/' || host[0] == '@' || user[0] == '\0' ||
-		(strcmp(sslmode, "require") != 0 && strcmp(sslmode, "verify-ca") != 0 && strcmp(sslmode, "verify-full") != 0))
+	if (host[0] == '\0' || host[0] == '/' || host[0] == '@' || user[0] == '\0' || !has_tls)
 		ereport(ERROR,
 				(errcode(ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION),
 				 errmsg("the login \"aws\" needs a connection string with a user, a host name and TLS"),
-				 errdetail("The string's sslmode must be verify-full, verify-ca or require."),
+				 has_tls ? 0 : errdetail("The string's sslmode must be verify-full, verify-ca or require."),
 				 errhint("Write postgresql://user@host:5432/database?sslmode=verify-full.")));
 	token = make_token(asc_tolower(host, strlen(host)), port, user);
 	return tk_keep_first_host(conninfo, port, token);

@@ -45,13 +45,16 @@ tk_relay_warn(PG_FUNCTION_ARGS)
 	Oid			copy = PG_GETARG_OID(1);
 	TkWarning	warning = {.kind = tk_find_warning_kind(text_to_cstring(PG_GETARG_TEXT_PP(2)))};
 	TkRemedy	remedy = tk_warning_remedy(warning.kind);
+	bool		reveals = warning.kind == TK_WARNING_UNMASKED_COPY || warning.kind == TK_WARNING_RULE_LOST ||
+	warning.kind == TK_WARNING_SENT_OTHERWISE;
 	ListCell   *lc;
 
 	warning.members = tk_list_given_tables(d->name, PG_GETARG_ARRAYTYPE_P(4));
 	foreach(lc, tk_find_sent_tables(d, tk_tables_above(list_make1_oid(copy))))
 	{
 		warning.table = ((const TkSentTable *) lfirst(lc))->relid;
-		warning.reason = psprintf("table %s may differ from what Kafka has, because %s",
+		warning.reason = psprintf(reveals ? "table %s may be sent with values that should be hidden, because %s" :
+								  "table %s may differ from what Kafka has, because %s",
 								  tk_qualified_name(warning.table), text_to_cstring(PG_GETARG_TEXT_PP(3)));
 		if (remedy != TK_REMEDY_DEFINITION && remedy != TK_REMEDY_SUBSCRIPTION &&
 			(warning.table == copy || tk_sends_rows_of(lfirst(lc), copy)))

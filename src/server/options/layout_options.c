@@ -75,6 +75,9 @@ tk_complete_layout(TkPipelineOptions *options, Jsonb *given, const char *what)
 	check_envelope(options, given, what);
 	check_header_name(options->layout.changed_header, "changed_header", what);
 	check_header_name(options->layout.unchanged_header, "unchanged_header", what);
+	require_option(options->layout.changed_header == NULL || options->layout.unchanged_header == NULL ||
+				   strcmp(options->layout.changed_header, options->layout.unchanged_header) != 0,
+				   "unchanged_header", what, "another name than changed_header");
 	complete_keys(options, given, what);
 
 	/* Debezium leaves the field unset in a change, and it is the converter that writes the default for a null. */

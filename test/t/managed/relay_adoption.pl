@@ -72,6 +72,7 @@ CREATE TABLE warned (id int PRIMARY KEY);
 CREATE TABLE moods (id int PRIMARY KEY, mood mood);
 CREATE TABLE people (id int PRIMARY KEY, email text);
 CREATE TABLE reused (id int PRIMARY KEY, email text);
+CREATE TABLE twin (id int PRIMARY KEY, email text);
 CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY LIST (id);
 CREATE TABLE part1 PARTITION OF parted FOR VALUES IN (1);
 CREATE TABLE part2 PARTITION OF parted DEFAULT;
@@ -92,7 +93,7 @@ like(try_sql($old, $adopt =~ s/"kafka"/"Kafka"/r), qr/invalid value for option "
 query($old, "$adopt; ALTER TABLE whole REPLICA IDENTITY FULL; $create");
 create_pipeline($old, 'ra_other', tables => ['stored']);
 catch_up($old);
-query($source, 'ALTER TABLE people ADD a int; ALTER TABLE people DROP a, ADD b int');
+query($source, 'ALTER TABLE people ADD a int; ALTER TABLE people DROP a, ADD b int; ALTER TABLE twin ADD email_new text');
 query($old, $narrow) if $filters;
 query($old, q(SELECT kafka.alter_pipeline('ra', '{"exclude": "public.removed"}')));
 query($source, 'ALTER TABLE people RENAME email TO contact; ALTER TABLE reused RENAME email TO note; TRUNCATE warned');
@@ -188,7 +189,10 @@ is(list_rows('mild'), 'c{id:1,size:s,v:a,w:null}', '... also after a new column 
 is(list_rows('parted') . list_rows('born'), 'c{id:2}r{id:1}', '... and a new table its rows');
 is(list_rows('whole'), 'r{id:1,v:1}', 'a DELETE whose key only the lost copy had is left out');
 is(list_warnings(), 'moods:skipped named2:renamed parted:skipped people:kept_hidden reused:kept_hidden '
-	  . 'reused:skipped warned:truncated whole:skipped widened:skipped', 'these tables have warnings');
+	  . 'reused:skipped twin:unmasked_copy warned:truncated whole:skipped widened:skipped',
+	'these tables have warnings');
+like(query($relay, q(SELECT reason FROM kafka.warnings WHERE kind = 'unmasked_copy')), qr/values that should be hidden/,
+	'an inherited warning about masks says what is at stake');
 is(logged($relay, qr/has records already/), 0, '... and the log takes no topic for that of another table');
 my @lsns = map { value($_)->{source}{lsn} } consume('ra.public.stored');
 is_deeply(\@lsns, [ sort { $a <=> $b } @lsns ], 'source.lsn has not gone back');
