@@ -5,6 +5,9 @@
  * A snapshot sends the rows of the transactions that had an id when it was asked for (../snapshot/README).  So after
  * that request a new subtransaction writes the rows that the stream has inserted once more, quietly.  Before a meeting
  * these are all rows of the copy.  Beside ranges the tap notes their keys.
+ *
+ * An older row that the stream has only updated is repeated.  The tap can't know whether each pipeline will send that
+ * UPDATE: skip_unchanged, for example, also applies to the changes from before the option was set.
  */
 #include "postgres.h"
 
