@@ -201,14 +201,16 @@ take_store(TkRelay *relay, const char *given)
 {
 	TkTextRows	parts = tk_relay_query("SELECT $1::jsonb - 'store', CASE s WHEN 'null' THEN 'true' ELSE s END, "
 									   "jsonb_typeof(s) NOT IN ('boolean', 'null') AND (jsonb_typeof(s) <> 'string' "
-									   "OR s #>> '{}' ~ '^(?!auto$)[[:alnum:]_|, ]*$'), s #>> '{}' "
+									   "OR s #>> '{}' ~ '^(?!auto$)[[:alnum:]_|, ]*$'), s #>> '{}', "
+									   "s #>> '{}' ~* '^auto($|[|])' AND s #>> '{}' !~ '^auto' "
 									   "FROM jsonb_extract_path($1::jsonb, 'store') s", TK_ARGS(given));
 
 	relay->store = tk_text_at(parts, 0, 1);
-	if (tk_bool_at(parts, 0, 2))
+	if (tk_bool_at(parts, 0, 2) || tk_bool_at(parts, 0, 4))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("invalid value for option \"store\" of a relay: %s", relay->store),
+				 tk_bool_at(parts, 0, 4) ? errhint("Write \"auto\" in lower case.") :
 				 errhint("Use true or false without quotes, \"auto\", or a regular expression for the whole of "
 						 "schema.table, such as \"public[.](orders|users)\".")));
 	check_pattern(tk_text_at(parts, 0, 3), "store");
