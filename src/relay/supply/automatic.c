@@ -3,7 +3,10 @@
  *	  Asks the source whether tables have ranges and how large they are, for ../receiver/automatic.sql.
  *
  * One question covers all tables with a new description, and reads only the catalog and the sizes of files.  A stored
- * table's growth shows in its copy, so the source is not asked again.
+ * table's growth shows in its copy, so the source is not asked for that size again.
+ *
+ * No description reports ALTER ROLE ... BYPASSRLS or a GRANT.  So once a minute the question also covers the stored
+ * tables without ranges, and the answer has those that have got ranges.  A loss of ranges shows at the next read.
  */
 #include "postgres.h"
 
@@ -13,13 +16,17 @@
 #include "relay/supply/automatic.h"
 #include "relay/watch.h"
 #include "server/catalog/members.h"
+#include "server/failpoint.h"
 #include "server/runtime/clock.h"
 #include "server/subtransaction.h"
 
-#define LIST_UNMEASURED \
+#define RECHECK_MS TK_PAUSE(60000)
+
+#define LIST_ASKED \
 	"SELECT jsonb_agg(jsonb_build_object('id', source_oid, 'version', xmin::text, 'is_part', description ? 'bound', " \
-	"'guess', coalesce(has_ranges, kafka.relay_shows_range_key(description)))) " \
-	"FROM kafka.relay_table t WHERE is_automatic AND source_bytes IS NULL AND kafka.relay_is_unmeasured(t)"
+	"'guess', coalesce(has_ranges, kafka.relay_shows_range_key(description)), 'is_new', source_bytes IS NULL)) " \
+	"FROM kafka.relay_table t WHERE is_automatic AND CASE WHEN source_bytes IS NULL " \
+	"THEN kafka.relay_is_unmeasured(t) ELSE $1::boolean AND is_stored AND NOT has_ranges END"
 
 /* pg_table_size() would wait for a migration, so a locked table is left to a later question. */
 #define MEASURE(has_ranges) \
@@ -27,8 +34,9 @@
 	"WHEN id NOT IN (SELECT relation FROM pg_locks JOIN pg_database d ON d.oid = database " \
 	"WHERE mode = 'AccessExclusiveLock' AND relation IS NOT NULL AND datname = current_database()) " \
 	"THEN pg_table_size(id) END AS bytes FROM (SELECT *, " has_ranges " AS has_ranges " \
-	"FROM jsonb_to_recordset($1::jsonb) t (id oid, version text, is_part boolean, guess boolean) OFFSET 0) t " \
-	"WHERE EXISTS (SELECT FROM pg_class WHERE oid = id) OFFSET 0) a WHERE bytes IS NOT NULL"
+	"FROM jsonb_to_recordset($1::jsonb) t (id oid, version text, is_part boolean, guess boolean, is_new boolean) " \
+	"OFFSET 0) t WHERE (is_new OR has_ranges) AND EXISTS (SELECT FROM pg_class WHERE oid = id) OFFSET 0) a " \
+	"WHERE bytes IS NOT NULL"
 
 /* The objects at the source have this function from version 1.7 on. */
 #define KNOWS_OBSTACLES "SELECT WHERE to_regproc('kafka_relay_NAME.find_read_obstacle') IS NOT NULL"
@@ -36,6 +44,7 @@
 
 static int64 ask_us = 0;
 static int64 choose_us = 0;
+static int64 recheck_us = 0;
 static bool has_changed = false;
 
 bool
@@ -57,12 +66,22 @@ tk_format_awaits_mode(void)
 	return tk_knows_auto() ? "(t.is_automatic AND kafka.relay_awaits_mode(t))" : "false";
 }
 
+static const char *
+list_asked_tables(void)
+{
+	bool		rechecks = tk_now_us() >= recheck_us;
+
+	if (rechecks)
+		recheck_us = tk_deadline_in(RECHECK_MS);
+	return tk_text_at(tk_relay_query(LIST_ASKED, TK_ARGS(rechecks ? "t" : "f")), 0, 0);
+}
+
 /* The sizes and the choice commit together, because a table may be read as soon as it has a size. */
 static bool
 choose_stored(void *arg)
 {
 	const TkRelay *relay = (const TkRelay *) arg;
-	const char *asked = tk_now_us() >= ask_us ? tk_text_at(tk_relay_query(LIST_UNMEASURED, TK_NO_ARGS), 0, 0) : NULL;
+	const char *asked = tk_now_us() >= ask_us ? list_asked_tables() : NULL;
 	const char *answer = NULL;
 
 	if (asked != NULL)

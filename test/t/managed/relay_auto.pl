@@ -1,4 +1,4 @@
-# "store": "auto" stores the tables without ranges while they are small, so that their rows arrive, each once.
+# "store": "auto" stores the tables without ranges while they are small, so that their rows arrive.
 use strict;
 use warnings;
 
@@ -21,7 +21,8 @@ sub start_relay
 
 sub start_pipeline
 {
-	create_pipeline($relay, 'au', options => { include => '.*', exclude => 'public.growing', topic_partitions => 1 });
+	create_pipeline($relay, 'au',
+		options => { include => '.*', exclude => 'public.growing', topic_partitions => 1, skip_unchanged => \1 });
 	return;
 }
 
@@ -87,9 +88,12 @@ wait_until { list_ids('orders') eq '1 2' && list_ids('uniques') eq '1 1' } 'a ch
 is(list_ids('links'), '4', 'changes and snapshots of other tables go on while the copy waits');
 $relay->restart;
 query($source, 'INSERT INTO links VALUES (3), (4), (5)');
+query($source, 'UPDATE links SET id = 1 WHERE id = 1; UPDATE links SET id = 9 WHERE id = 2');
+wait_until { list_ids('links') =~ /9/ } 'an UPDATE before the copy';
 $writer->('COMMIT');
 is(list_stored(), 'growing guarded links visits', 'the new table is stored');
-is(list_ids('links'), '1 2 3 3 4 4 5', 'its rows arrive once, also equal ones, beside a writer and over a restart');
+is(list_ids('links'), '1 3 3 4 4 5 9 9',
+	'rows arrive once over a restart, also equal ones and one whose UPDATE is skipped; an updated row is repeated');
 
 query($relay, 'ALTER TABLE growing SET (fillfactor = 10)');
 query($source, "INSERT INTO growing $sparse");
@@ -116,8 +120,19 @@ is(list_stored(), 'growing guarded orders visits', 'a successor chooses the stor
 is(list_ids('visits'), "@{[ 1 .. $visits ]}", 'an adoption repeats no row');
 is(query($relay, 'SELECT count(*) FROM visits'), $visits, "the successor's copy is complete");
 
+query($source, 'ALTER ROLE app BYPASSRLS');
+wait_until { query($relay, q(SELECT keeps_rows FROM kafka.relay_table WHERE "table" = 'guarded'::regclass)) eq 'f' }
+'the relay to notice BYPASSRLS';
+is(list_stored(), 'growing orders visits', 'a table that gets ranges by BYPASSRLS is no longer stored');
+like(set_store($_), qr/HINT:  Write "auto" in lower case/, "$_ gets a hint") foreach '"Auto"', '"AUTO|public[.]links"';
+
 if (is_check_all())
 {
+	query($source, 'ALTER ROLE app NOBYPASSRLS');
+	query($relay, q(SELECT kafka.resync('au', 'guarded')));
+	wait_until { list_stored() =~ /guarded/ } 'the relay to notice NOBYPASSRLS';
+	is(query($relay, 'SELECT count(*) FROM guarded'), 1, 'a table that has lost its ranges is stored at its next read');
+
 	follow_warning_hint($relay, 'logs', 'rows_missing', [ qr/alter_relay/, qr/wait_for_relay/, qr/resync/ ]);
 	is(list_stored(), 'growing guarded logs logs_1 logs_2 orders visits', 'the hint adds the large table to "auto"');
 	is(list_ids('logs'), '1 2 3', 'the hint sends the rows of the large table');
@@ -160,7 +175,7 @@ SQL
 	query($source, "CREATE TABLE part_$_ WITH (fillfactor = 10) AS $sparse LIMIT 0") foreach 1, 2;
 	catch_up($relay);
 	query($relay, "ALTER TABLE part_$_ SET (fillfactor = 10)") foreach 1, 2;
-	query($source, "INSERT INTO part_$_ $sparse LIMIT 6000 + 1000 * $_") foreach 1, 2;
+	query($source, "INSERT INTO part_$_ $sparse LIMIT 1000 + 4000 * $_") foreach 1, 2;
 	wait_until { list_stored() !~ /part_2/ } 'the limit';
 	like(list_stored(), qr/part_1/, 'of two tables that exceed the limit together, only the larger one gives way');
 
