@@ -306,7 +306,13 @@ BEGIN
 		UNION ALL
 		SELECT 2, concat('the lost pipeline ', array_to_string(differences[:4], ', and '),
 				' (and ' || nullif(cardinality(differences[5:]), 0) || ' more)'),
-			'give the pipeline the same tables and options. To keep its present ones, which may show hidden rows,'
+			'give the pipeline the same tables and options. ' || coalesce((
+				SELECT min(w.hint) || ' To go on without the changes of that table,'
+				FROM kafka.warning w JOIN kafka.relay_table t ON t."table" = w."table"
+					JOIN kafka.relay_list_lost(p.name, 'table') ON id = source_oid AND is_current
+				WHERE w.pipeline_id = p.pipeline_id AND w.kind = 'not_sent'
+					AND format('sent table %s', t."table") = ANY (differences)),
+				'To keep its present ones, which may show hidden rows,')
 		WHERE differences <> '{}'
 		UNION ALL
 		SELECT 3, 'the source lacks the slot of the lost relay', 'go on without the changes in that slot:'

@@ -29,6 +29,12 @@ SELECT set_rules('[{"pattern": "a", "options": {"route": "outbox", "where": "id 
 SELECT state, left(found, 90) FROM kafka.check('kafka', 'regress_other',
 	options => '{"table_rules": [{"pattern": "a", "options": {"mask": {"card": "hash"}}}]}') WHERE item = 'options';
 
+-- The hint proposes no option that names a missing column.
+BEGIN;
+SELECT set_rules('[{"pattern": "s[.]pay_old", "options": {"mask": {"card": "omit", "iban": "omit"}}}]');
+SELECT set_rules('[{"pattern": "s[.]pay_old", "options": {"key": ["id", "shop"]}}]');
+ROLLBACK;
+
 -- A sent table keeps its options, and the call says so.
 SELECT set_rules('[{"pattern": "s[.]pay_plain", "options": {}},
 	{"pattern": "s[.]pay_.*", "options": {"topic": "regress_tr.pay", "mask": {"card": {"truncate": 2}}}},

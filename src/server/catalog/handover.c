@@ -93,6 +93,26 @@ tk_find_inherited_names(const char *pipeline, char **prefix, char **progress_top
 }
 
 bool
+tk_was_sent_by_lost(const char *pipeline, Oid relid)
+{
+	static TkStatement find = {
+		"SELECT FROM kafka.relay_heir h, kafka.relay_list_lost(h.name, 'table') l, kafka.relay_table t "
+		"WHERE h.name = $1 AND kafka.relay_awaits(h) AND l.is_current AND l.id = t.source_oid AND t.\"table\" = $2",
+		2, {TEXTOID, OIDOID}, NULL
+	};
+	Datum		arguments[] = {CStringGetTextDatum(pipeline), ObjectIdGetDatum(relid)};
+	Privileged	saved;
+	bool		found;
+
+	if (!tk_is_adopting())
+		return false;
+	tk_begin_section(&saved);
+	found = tk_execute(&find, arguments, NULL, false) > 0;
+	tk_end_section(&saved);
+	return found;
+}
+
+bool
 tk_begin_heir(int32 pipeline_id)
 {
 	static TkStatement begin = {"SELECT WHERE kafka.relay_begin_heir($1)", 1, {INT4OID}, NULL};

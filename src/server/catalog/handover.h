@@ -41,6 +41,9 @@ extern bool tk_is_inheriting(int32 pipeline_id);
  */
 extern bool tk_find_inherited_names(const char *pipeline, char **prefix, char **progress_topic);
 
+/* Does the relay await a pipeline of this name, whose lost predecessor has sent this very table? */
+extern bool tk_was_sent_by_lost(const char *pipeline, Oid relid);
+
 /* Has the pipeline continued a lost one?  It then keeps that one's transactional ids. */
 extern bool tk_is_heir(int32 pipeline_id);
 

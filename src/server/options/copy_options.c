@@ -93,9 +93,8 @@ tk_list_committed_columns(Oid relid)
 	return names;
 }
 
-/* Returns the columns (char *) that an option names, for an outbox also by default. */
-static List *
-list_named_columns(const TkTableOptions *table, const char *option)
+List *
+tk_list_named_columns(const TkTableOptions *table, const char *option)
 {
 	List	   *names = NIL;
 
@@ -162,7 +161,7 @@ name_outbox_columns(const TkTableEntry *entry, const List *names)
 	return outbox;
 }
 
-/* Adds an option to a change, with these names in the places of those of list_named_columns(). */
+/* Adds an option to a change, with these names in the places of those of tk_list_named_columns(). */
 static Jsonb *
 name_columns(Jsonb *change, const TkTableEntry *entry, const char *option, const List *names)
 {
@@ -185,7 +184,7 @@ tk_rename_in_options(const TkTableEntry *entry, const char *old_name, const char
 
 	for (int i = 0; i < (int) lengthof(naming_options); i++)
 	{
-		List	   *names = list_named_columns(table, naming_options[i]);
+		List	   *names = tk_list_named_columns(table, naming_options[i]);
 
 		if (!tk_has_column(names, old_name))
 			continue;
@@ -288,8 +287,8 @@ date_name(const Copy *copy, char *name, const List *past)
 static Jsonb *
 date_option(Jsonb *change, const Copy *copy, const TkTableEntry *entry, const TkTableEntry *past, const char *option)
 {
-	List	   *names = list_named_columns(tk_parse_table_options(entry->options, "a table"), option);
-	List	   *past_names = list_named_columns(tk_parse_table_options(past->options, "a table"), option);
+	List	   *names = tk_list_named_columns(tk_parse_table_options(entry->options, "a table"), option);
+	List	   *past_names = tk_list_named_columns(tk_parse_table_options(past->options, "a table"), option);
 	ListCell   *lc;
 
 	foreach(lc, names)

@@ -648,6 +648,18 @@ find_unapplied_options(const TkDefinition *d, const TkTableEntry *entry)
 	return change;
 }
 
+static char *
+propose_following(const TkDefinition *d, Oid relid, Jsonb *change)
+{
+	const char *missing = tk_find_missing_column(relid, tk_find_table_rule(d, relid)->options);
+
+	if (missing != NULL)
+		return psprintf("A rule applies only when a table joins, and this table lacks the rule's column \"%s\". "
+						"If it needs other options, %s.", missing, tk_propose_table_options(d, relid, "<options>"));
+	return psprintf("A rule applies only when a table joins. If the table is to follow it, %s.",
+					tk_propose_table_options(d, relid, tk_format_options(change)));
+}
+
 /* A rule changes no table that is sent already, although its author may expect that. */
 static void
 advise_on_table_rules(const TkPlannedPipeline *pipeline)
@@ -665,8 +677,7 @@ advise_on_table_rules(const TkPlannedPipeline *pipeline)
 			(void) tk_report_row(pipeline->report, "option table_rules", TK_CHECK_OK,
 								 psprintf("the pattern \"%s\" matches table %s, which is sent with other options",
 										  tk_find_table_rule(d, table->relid)->pattern, tk_qualified_name(table->relid)),
-								 psprintf("A rule applies only when a table joins. If the table is to follow it, %s.",
-										  tk_propose_table_options(d, table->relid, tk_format_options(change))));
+								 propose_following(d, table->relid, change));
 	}
 	foreach(lc, pipeline->options->table_rules)
 		patterns = lappend(patterns, ((const TkTableRule *) lfirst(lc))->pattern);

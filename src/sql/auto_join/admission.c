@@ -22,6 +22,7 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "server/catalog/handover.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/proposals.h"
 #include "server/catalog/relay_copies.h"
@@ -299,6 +300,23 @@ tk_warn_not_sent(const TkDefinition *d, Oid relid, const char *reason, const cha
 		tk_report_warning(d, &warning);
 }
 
+/* Another rule would be a difference from the lost pipeline, so the table needs options of its own. */
+static const char *
+propose_lost_options(const TkDefinition *d, Oid relid, const TkTableRule *rule)
+{
+	static const char *const names[] = {"key", "partition_by", "columns", "where"};
+	char	   *options = NULL;
+
+	for (int i = 0; i < (int) lengthof(names); i++)
+	{
+		if (tk_find_missing_column(relid, tk_pick_option(rule->options, names[i], names[i])) != NULL)
+			options = psprintf("%s\"%s\": <%s>", options != NULL ? psprintf("%s, ", options) : "", names[i], names[i]);
+	}
+	options = options != NULL ? psprintf("{%s}", options) : "<options>";
+	return psprintf("Give table %s the options that it had last in the lost pipeline: %s.", tk_qualified_name(relid),
+					(d->publication != NULL ? tk_propose_table_options : tk_propose_adding) (d, relid, options));
+}
+
 /*
  * Returns the hint.  Tables without a replica identity keep coming if they join by themselves, so the option
  * set_replica_identity serves better than an ALTER TABLE for each.  But on a relay the option would change only the
@@ -309,6 +327,7 @@ propose_after_refusal(const TkDefinition *d, Oid relid, Jsonb *kept, const Error
 {
 	Oid			lacking = refusal->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE ?
 	tk_without_replica_identity(relid) : InvalidOid;
+	const TkTableRule *rule = tk_find_table_rule(d, relid);
 
 	/* PostgreSQL refuses FULL beside a column list. */
 	if (OidIsValid(lacking) && tk_has_option(kept, "columns"))
@@ -321,7 +340,9 @@ propose_after_refusal(const TkDefinition *d, Oid relid, Jsonb *kept, const Error
 	/* The parser's hint for a condition only guesses a column, and doesn't say how the table can join. */
 	if (refusal->hint != NULL && refusal->internalquery == NULL)
 		return refusal->hint;
-	if (tk_find_table_rule(d, relid) != NULL)
+	if (rule != NULL && tk_was_sent_by_lost(d->name, relid))
+		return propose_lost_options(d, relid, rule);
+	if (rule != NULL)
 		return psprintf("Alter the table%s, or give it a rule that fits: %s.", tk_where_to_alter(relid),
 						tk_propose_pipeline_options(d, "{\"table_rules\": <rules>}"));
 	return psprintf("Add it with options that fit: %s.", tk_propose_adding(d, relid, "<options>"));

@@ -117,9 +117,8 @@ tk_rename_filter_column(const char *condition, const char *old_name, const char 
 	return renaming.result.data;
 }
 
-/* Returns the column names (char *) in the condition, in the order of its parse tree.  NIL if it can't be parsed. */
-static List *
-list_column_names(const char *condition)
+List *
+tk_list_filter_names(const char *condition)
 {
 	ColumnRenaming search = {.condition = condition};
 	List	   *names = NIL;
@@ -135,8 +134,8 @@ list_column_names(const char *condition)
 bool
 tk_is_renamed_filter(const char *old_condition, const List *old_columns, const char *condition, const List *columns)
 {
-	List	   *old_names = list_column_names(old_condition);
-	List	   *names = list_column_names(condition);
+	List	   *old_names = tk_list_filter_names(old_condition);
+	List	   *names = tk_list_filter_names(condition);
 	const char *text = old_condition;
 	ListCell   *before;
 	ListCell   *after;

@@ -16,4 +16,7 @@ extern char *tk_rename_filter_column(const char *condition, const char *old_name
 extern bool tk_is_renamed_filter(const char *old_condition, const List *old_columns, const char *condition,
 								 const List *columns);
 
+/* Returns the column names (char *) in the condition, in the order of its parse tree.  NIL if it can't be parsed. */
+extern List *tk_list_filter_names(const char *condition);
+
 #endif							/* TK_FILTER_TEXT_H */

@@ -20,6 +20,7 @@
 #include "utils/pg_lsn.h"
 #include "utils/syscache.h"
 
+#include "server/catalog/handover.h"
 #include "server/catalog/members.h"
 #include "server/catalog/proposals.h"
 #include "server/locks.h"
@@ -60,6 +61,22 @@ tk_check_secret(const TkDefinition *d, const char *what)
 				 errhint("Use %s.", propose_secret(d))));
 }
 
+bool
+tk_may_lack_column(const TkDefinition *d, Oid relid, const char *column)
+{
+	const TkTableRule *rule;
+	const TkTableOptions *ruled;
+
+	if (!tk_was_sent_by_lost(d->name, relid))
+		return false;
+	rule = tk_match_table_rules(tk_options_of(d)->table_rules, get_namespace_name(get_rel_namespace(relid)),
+								get_rel_name(relid));
+	if (rule == NULL)
+		return false;
+	ruled = tk_parse_table_options(rule->options, d->name);
+	return tk_find_mask(ruled->masks, column) != NULL || (ruled->except && tk_has_column(ruled->columns, column));
+}
+
 void
 tk_check_masks(const TkDefinition *d, Oid relid, const TkTableOptions *table)
 {
@@ -69,7 +86,7 @@ tk_check_masks(const TkDefinition *d, Oid relid, const TkTableOptions *table)
 	{
 		const TkMask *mask = (const TkMask *) lfirst(lc);
 
-		if (get_attnum(relid, mask->column) <= 0)
+		if (get_attnum(relid, mask->column) <= 0 && !tk_may_lack_column(d, relid, mask->column))
 			ereport(ERROR,
 					(errcode(ERRCODE_UNDEFINED_COLUMN),
 					 errmsg("column \"%s\" of table %s does not exist", mask->column, tk_qualified_name(relid)),

@@ -20,6 +20,12 @@ extern void tk_warn_of_clear_column(const TkDefinition *d, Oid relid, const char
  */
 extern void tk_check_masks(const TkDefinition *d, Oid relid, const TkTableOptions *table);
 
+/*
+ * May the table lack a column that its rule in table_rules hides?  It may at an adoption, if the lost pipeline has sent
+ * it.  That one's notes then hide the column under its present name (relay/receiver/heirs.sql).
+ */
+extern bool tk_may_lack_column(const TkDefinition *d, Oid relid, const char *column);
+
 /* Raises an error unless there is a secret to hash "what". */
 extern void tk_check_secret(const TkDefinition *d, const char *what);
 

@@ -11,11 +11,13 @@
 
 #include "utils/lsyscache.h"
 
+#include "server/options/copy_options.h"
 #include "server/options/dated_options.h"
 #include "server/options/option_values.h"
 #include "server/table/column_masks.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/filter.h"
+#include "sql/tables/filter_text.h"
 #include "sql/tables/masked.h"
 #include "sql/tables/table_rules.h"
 
@@ -63,6 +65,25 @@ tk_add_ruled_options(const TkDefinition *d, Oid relid, Jsonb *own)
 		return options;
 	return tk_set_option(options, "mask",
 						 tk_merge_options(tighten_masks(d, relid, tk_get_option(ruled, "mask")), own_masks));
+}
+
+const char *
+tk_find_missing_column(Oid relid, Jsonb *options)
+{
+	const TkTableOptions *table = tk_parse_table_options(options, "a table rule");
+	List	   *names = list_concat(tk_list_option_names(tk_get_option(options, "mask")), table->columns);
+	ListCell   *lc;
+
+	names = list_concat(list_concat(names, table->keys), table->partition_by);
+	names = list_concat(names, tk_list_named_columns(table, "outbox"));
+	if (table->where != NULL)
+		names = list_concat(names, tk_list_filter_names(table->where));
+	foreach(lc, names)
+	{
+		if (get_attnum(relid, lfirst(lc)) <= 0)
+			return lfirst(lc);
+	}
+	return NULL;
 }
 
 Jsonb *

@@ -16,6 +16,9 @@ extern const TkTableRule *tk_find_table_rule(const TkDefinition *d, Oid relid);
 /* Returns the options of the table's rule, overridden by "own", which may have nulls.  Masks merge by column. */
 extern Jsonb *tk_add_ruled_options(const TkDefinition *d, Oid relid, Jsonb *own);
 
+/* Returns a column that the options name and the table lacks, or NULL.  It doesn't lock the table. */
+extern const char *tk_find_missing_column(Oid relid, Jsonb *options);
+
 /* Returns those stored masks of the table whose columns its rule masks.  unchanged: only if they equal the rule's. */
 extern Jsonb *tk_find_ruled_masks(const TkDefinition *d, Oid relid, bool unchanged);
 

@@ -223,7 +223,7 @@ check_column_names(const TkDefinition *d, const TkTableEntry *entry, bool is_new
 	{
 		char	   *name = (char *) lfirst(lc);
 
-		if (get_attnum(entry->relid, name) <= 0)
+		if (get_attnum(entry->relid, name) <= 0 && !(entry->except && tk_may_lack_column(d, entry->relid, name)))
 			ereport(ERROR,
 					(errcode(ERRCODE_UNDEFINED_COLUMN),
 					 errmsg("column \"%s\" of table %s does not exist", name, tk_qualified_name(entry->relid)),

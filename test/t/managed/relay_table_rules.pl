@@ -114,6 +114,63 @@ like($reason, qr/did not hide column "card" in this way for table public.first_p
 	'a successor waits if a rule would change a table');
 $relay = $heir;
 
+# The source drops and renames columns that rules name, and then the relay is lost.
+my $shop    = new_source('shop');
+my $lost    = new_relay('lost');
+my $auto    = '"confirm": "kafka", "store": "auto"';
+my @tables  = qw(pay_dropped pay_renamed keyed);
+my %renamed = (%options, table_rules => [
+	{ pattern => '.*pay_.*', options => { mask => { card => 'omit', holder => { truncate => 1 } } } },
+	{ pattern => '.*keyed', options => { key => ['code'] } } ]);
+
+sub pay
+{
+	my ($id) = @_;
+
+	return query($shop, qq(INSERT INTO pay_dropped VALUES ($id, 'Ann');
+		INSERT INTO pay_renamed VALUES ($id, 'secret', 'Ann'); INSERT INTO keyed VALUES ($id)));
+}
+
+query($shop, "CREATE TABLE pay_$_ (id int PRIMARY KEY, card text, holder text)") foreach qw(dropped renamed);
+query($shop, 'CREATE TABLE keyed (code int PRIMARY KEY)');
+create_relay($lost, 'former', $shop, "options => '{$auto}'");
+create_pipeline($lost, 'former', options => \%renamed);
+query($shop, 'ALTER TABLE pay_dropped DROP card; ALTER TABLE pay_renamed RENAME card TO pan');
+query($shop, 'ALTER TABLE keyed RENAME code TO id');
+pay(1);
+catch_up($lost);
+settle($lost, 'former');
+wait_until { query($shop, q(SELECT count(*) FROM kafka_relay_former.message m WHERE m::text ~ '"pan"')) } 'the notes';
+my $sent_at = query($shop, 'SELECT pg_current_wal_lsn()');
+wait_until { query($shop, "SELECT count(*) FROM pg_replication_slots WHERE confirmed_flush_lsn >= '$sent_at'") }
+'the slot to pass the migration';
+lose_relay($lost, $shop);
+pay(2);
+
+$heir = new_relay('successor');
+create_relay($heir, 'former', $shop, qq(options => '{$auto, "adopt": true}'));
+create_pipeline($heir, 'former', options => \%renamed, settle => 0);
+$reason = wait_until { (pipeline_field($heir, 'former', 'reason') =~ /^(sends nothing.*)/)[0] } 'the successor to wait';
+like($reason, qr/the lost pipeline sent table public.keyed$/, 'only the table whose key was renamed needs the user');
+my ($call) = pipeline_field($heir, 'former', 'hint') =~ /(SELECT kafka.add_table.*?\))/;
+query($heir, $call =~ s/<key>/["id"]/r);
+pay(3);
+wait_until { query($heir, 'SELECT count(*) FROM kafka.relay WHERE adoption IS NULL') } 'the end of the adoption';
+catch_up($heir);
+settle($heir, 'former');
+foreach my $table (@tables)
+{
+	is(join(' ', map { $_->{payload} } consume("former.public.$table")),
+		join(' ', map { $table eq 'keyed' ? qq({"id":$_}) : qq({"id":$_,"holder":"A"}) } 1 .. 3),
+		"$table: each change is sent once, and with its masks");
+}
+is(query($heir, q(SELECT "table", kind FROM kafka.warnings WHERE kind <> 'kept_hidden')), '', 'nothing is in doubt');
+query($shop, q(ALTER TABLE pay_dropped ADD card text; INSERT INTO pay_dropped VALUES (4, 'Ann', 'secret')));
+catch_up($heir);
+settle($heir, 'former');
+is((consume('former.public.pay_dropped'))[-1]{payload}, '{"id":4,"holder":"A"}', 'the former name is still masked');
+$_->stop foreach $heir, $shop;
+
 # Without a relay
 my %in = (database => 'direct');
 my $where = $relay->pg_version >= 15 ? [ { pattern => '.*spied', options => { where => q(spies = '{1}') } } ] : [];
