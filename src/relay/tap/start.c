@@ -92,35 +92,47 @@ begin_with_relay(void)
 	tk_tapped_relay = tk_require_relay(MySubscription->name + strlen(TK_RELAY_PREFIX));
 }
 
-/* PostgreSQL would wait for ever for a host that accepts the connection and doesn't answer. */
+/*
+ * PostgreSQL would wait for ever for a host that accepts the connection and doesn't answer.  That timeout is an error,
+ * unless the caller has other hosts and so gives is_cut_off.
+ */
+static WalReceiverConn *
+connect_with_timeout(const char *conninfo, TK_CONNECT_FLAGS(bool), const char *name, char **error, bool *is_cut_off)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	WalReceiverConn *volatile conn = NULL;
+
+	enable_timeout_after(STATEMENT_TIMEOUT, TK_CONNECT_MS);
+	PG_TRY();
+	{
+		conn = (tk_receiver->walrcv_connect) (conninfo, TK_CONNECT_FLAGS(), name, error);
+	}
+	PG_CATCH();
+	{
+		if (is_cut_off == NULL || geterrcode() != ERRCODE_QUERY_CANCELED)
+			PG_RE_THROW();
+		MemoryContextSwitchTo(caller);
+		FlushErrorState();
+		*is_cut_off = true;
+	}
+	PG_END_TRY();
+	return conn;
+}
+
 WalReceiverConn *
 tk_connect_stream(const char *conninfo, TK_CONNECT_FLAGS(bool), const char *name, char **error)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	const char *other_hosts = tk_skip_first_host(conninfo);
-	WalReceiverConn *volatile conn = NULL;
-	volatile bool is_cut_off = false;
-	const char *attempt;
+	bool		is_cut_off = false;
+	WalReceiverConn *conn;
 
 	tk_pin_apply_worker();
 	begin_with_relay();
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(caller);
-	attempt = tk_tapped_relay->login == TK_LOGIN_AWS ? tk_sign_conninfo(conninfo) : conninfo;
-	enable_timeout_after(STATEMENT_TIMEOUT, TK_CONNECT_MS);
-	PG_TRY();
-	{
-		conn = (tk_receiver->walrcv_connect) (attempt, TK_CONNECT_FLAGS(), name, error);
-	}
-	PG_CATCH();
-	{
-		if (other_hosts == NULL || geterrcode() != ERRCODE_QUERY_CANCELED)
-			PG_RE_THROW();
-		MemoryContextSwitchTo(caller);
-		FlushErrorState();
-		is_cut_off = true;
-	}
-	PG_END_TRY();
+	conn = connect_with_timeout(tk_tapped_relay->login == TK_LOGIN_AWS ? tk_sign_conninfo(conninfo) : conninfo,
+								TK_CONNECT_FLAGS(), name, error, other_hosts != NULL ? &is_cut_off : NULL);
 
 	/* After a refusal libpq has tried the other hosts itself, unless it had a token and so only the first host. */
 	if (conn == NULL && other_hosts != NULL && (is_cut_off || tk_tapped_relay->login == TK_LOGIN_AWS))
