@@ -26,7 +26,6 @@ SplitPattern = Callable[[str], list[str]]
 class Column:
     sent_as: str
     mask: Any = None
-    decided_by: str = "default"
     pattern: str | None = None
 
     def measure_exposure(self) -> float:
@@ -99,16 +98,6 @@ def object_to_exclude(before: str | list[str] | None, after: str | list[str] | N
     return [f'"exclude" no longer has "{part}"' for part in list_alternatives(before, split) if part not in remaining]
 
 
-def is_allowed_by_name(name: str, old: Column, new: Column, before: State, after: State, table: str) -> bool:
-    """Has the user added something that reveals the column, while all that has hidden it is still there?"""
-    if old.decided_by == "columns":
-        listed = after.table_options.get(table, {}).get("columns")
-        return isinstance(listed, list) and name in listed
-    rules = list_rules(before.options, "column_rules")
-    return (old.decided_by == new.decided_by == "column_rules" and old.pattern in list_hiding_patterns(after.options)
-            and new.pattern not in [rule["pattern"] for rule in rules])
-
-
 def list_routing(options: Options) -> Options:
     outbox = options.get("outbox") or {}
     return {name: options.get(name) for name in ROUTING} | {f"outbox.{n}": outbox.get(n) for n in OUTBOX_ROUTING}
@@ -133,8 +122,7 @@ def object_to_table(table: str, before: State, after: State) -> Iterator[str]:
         now = new.columns.get(name, was)
         if name in (old.key or []) and str(now) != str(was):
             yield f'column "{name}" of the key of table {table} would be {now} instead of {was}'
-        elif (now.measure_exposure() > was.measure_exposure()
-              and not is_allowed_by_name(name, was, now, before, after, table)):
+        elif now.measure_exposure() > was.measure_exposure():
             yield f'column "{name}" of table {table} would be sent {now} instead of {was}'
 
 

@@ -39,7 +39,7 @@ def read_state(session: Session, name: str) -> State:
     for table, *facts in session.run(
             'SELECT "table"::text, topic, key, filter FROM kafka.pipeline_tables WHERE pipeline = %s ORDER BY 1', name):
         state.tables[table] = Table(*facts)
-    for table, column, *facts in session.run('SELECT "table"::text, "column", sent_as, mask, decided_by, pattern '
+    for table, column, *facts in session.run('SELECT "table"::text, "column", sent_as, mask, pattern '
                                              "FROM kafka.pipeline_columns WHERE pipeline = %s", name):
         if table in state.tables:
             state.tables[table].columns[column] = Column(*facts)

@@ -121,6 +121,7 @@ foreach my $case (
 	[ 'include: .*',              '',                        qr/its "include" is gone/ ],
 	[ 'exclude: public\.secrets', '',                        qr/"exclude" no longer has "public..secrets"/ ],
 	[ 'mask: hash',               'mask: none',              qr/"phone" of table public.orders would be sent in clear/ ],
+	[ 'rules: [', "rules: [{pattern: 'public.orders..*', mask: none}, ", qr/"phone" of .* would be sent in clear/ ],
 	[ 'mask: hash}', "mask: hash}, {pattern: '.*[.]noet', mask: omit}", qr/rule 2 matches no column.*meant ".*note"/ ],
 	[ 'resend_history: true', 'topic_prefix: other',         qr/would go to other.public.orders instead of slips/ ],
 	[ 'resend_history: true', 'bare_key: true',              qr/table public.orders has a new key/ ],

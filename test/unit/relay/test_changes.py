@@ -45,18 +45,18 @@ class OptionsTest(unittest.TestCase):
 class GuardsTest(unittest.TestCase):
     def setUp(self):
         self.before = State({"column_rules": make_rules((".*", "omit")), "exclude": "a|b"}, {
-            "t": Table("topic", ["id"], None, {"card": Column("omit", "omit", "column_rules", ".*"),
-                                               "name": Column("truncate", {"truncate": 2}, "mask")})})
+            "t": Table("topic", ["id"], None, {"card": Column("omit", "omit", ".*"),
+                                               "name": Column("truncate", {"truncate": 2})})})
         self.after = copy.deepcopy(self.before)
         self.columns = self.after.tables["t"].columns
 
     def list_objections(self):
         return object_to_change(self.before, self.after, lambda pattern: pattern.split("|"))
 
-    def test_a_new_rule_may_allow_a_column(self):
+    def test_a_new_rule_that_reveals_a_column_needs_permission(self):
         self.after.options["column_rules"] = make_rules(("card", "none"), (".*", "omit"))
-        self.columns["card"] = Column("clear", None, "column_rules", "card")
-        self.assertEqual(self.list_objections(), [])
+        self.columns["card"] = Column("clear", None, "card")
+        self.assertEqual(self.list_objections(), ['column "card" of table t would be sent in clear instead of omitted'])
 
     def test_a_lost_last_rule_is_missed_today_and_later(self):
         del self.after.options["column_rules"]
@@ -66,7 +66,7 @@ class GuardsTest(unittest.TestCase):
 
     def test_only_a_weaker_mask_reveals(self):
         for length, count in (1, 0), (3, 1):
-            self.columns["name"] = Column("truncate", {"truncate": length}, "mask")
+            self.columns["name"] = Column("truncate", {"truncate": length})
             self.assertEqual(len(self.list_objections()), count)
 
     def test_exclude_may_only_grow(self):
