@@ -43,6 +43,10 @@ class Node:
     def is_null(self) -> bool:
         return self.is_plain and self.value in ("", "~", "null", "Null", "NULL")
 
+    def is_blank(self) -> bool:
+        """Does nothing follow its key, as in a file that is cut short?"""
+        return self.is_plain and self.value == ""
+
     def get_members(self, name: str) -> "dict[str, Node]":
         if self.is_null():
             self.value, self.is_plain = {}, False

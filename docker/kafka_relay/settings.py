@@ -110,13 +110,22 @@ def read_ca(node: Node | None) -> str:
 
 
 def read_property(name: str, node: Node) -> Property:
-    if node.is_null() and node.value == "":
+    if node.is_blank():
         raise Problem(f'{node.place}: "{name}" has no value', hint="Write null to remove it.")
     if node.is_null():
         return Property(None, node.place)
     if isinstance(node.value, list):
         return Property(",".join(item.to_text(name) for item in node.value), node.place)
     return Property(node.to_text(name), node.place)
+
+
+def refuse_blanks(name: str, pipeline: Node) -> None:
+    """A pipeline, a table or a mask whose lines are missing would send all in clear."""
+    if pipeline.is_null():
+        raise Problem(f'{pipeline.place}: pipeline "{name}" has no options',
+                      hint=f'Give it options, or remove the line. To send all tables in clear, write "{name}: {{}}".')
+    raise_all([Problem(f'{node.place}: "{key}" has no value', hint="Give it a value, or remove the line.")
+               for key, node in pipeline.walk() if key and node.is_blank()])
 
 
 def read_connector(node: Node | None) -> str:
@@ -213,6 +222,8 @@ class Inputs:
         pipelines = section.get_members("pipelines")
         if not pipelines:
             raise Problem(f'{section.place}: "pipelines" is empty', hint="Name a pipeline, or remove the line.")
+        for name, node in pipelines.items():
+            refuse_blanks(name, node)
         for key, node in variables.list_pipeline_nodes(self.values):
             if relay.name not in pipelines:
                 raise Problem(f'{node.place} is for the pipeline "{relay.name}", which the file lacks',
