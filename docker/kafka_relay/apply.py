@@ -71,6 +71,8 @@ def apply_settings(session: Session, settings: Settings, permission: Permission)
             step.hold_back_new_tables(
                 relay.row, list(relay.list_unmatched(relay.row["include"], relay.row["exclude"]).values()))
     session.remember({"from_file": settings.is_file or None})
+    if trial and not relay.row:
+        session.remember({"first_pipelines": [step.name for step in steps]})
     relay.apply()
     if trial and relay.expects_tables():
         trial = try_file(session, settings, permission)
@@ -90,7 +92,8 @@ def apply_settings(session: Session, settings: Settings, permission: Permission)
 
     # health.sql looks for these.
     session.remember({"applied_for_start": session.fetch("SELECT extract(epoch FROM pg_postmaster_start_time())::text"),
-                      "applied_pipelines": [step.name for step in steps], "refusal": None})
+                      "applied_pipelines": [step.name for step in steps], "refusal": None,
+                      "first_pipelines": None})
 
 
 def apply(read_settings: Callable[[], Settings], permission: Permission) -> None:

@@ -65,7 +65,7 @@ class State:
 @dataclass(frozen=True)
 class Objection:
     text: str
-    is_about_new_rule: bool = False  # "apply" may find it only when the relay has copied new tables
+    is_late: bool = False  # "apply" may find it only when the relay has copied new tables
 
 
 def list_rules(options: Options, name: str) -> list[Options]:
@@ -145,6 +145,25 @@ def object_to_change(before: State, after: State, split: SplitPattern) -> list[s
             *object_to_exclude(before.options.get("exclude"), after.options.get("exclude"), split)]
 
 
+def object_to_joining(tables: dict[str, Table], other: str, sent: dict[str, Table], excluded: Collection[str]
+                      ) -> Iterator[str]:
+    """Says what the tables that join a pipeline would show, while the other pipeline hides it.
+
+    sent, excluded: the other pipeline's tables. A column that a preview doesn't know counts as sent in clear.
+    """
+    for table, new in tables.items():
+        if table not in sent:
+            if table in excluded:
+                yield f'table {table} would be sent, while pipeline "{other}" excludes it'
+            continue
+        if sent[table].filter not in (None, new.filter):
+            yield f'table {table} would be sent without the "where" of pipeline "{other}"'
+        for name, there in sent[table].columns.items():
+            here = new.columns.get(name, Column("clear"))
+            if here.measure_exposure() > there.measure_exposure():
+                yield f'column "{name}" of table {table} would be sent {here}, while it is {there} in pipeline "{other}"'
+
+
 def make_code(objections: Iterable[Objection]) -> str:
     return hashlib.sha256("\n".join(sorted({each.text for each in objections})).encode()).hexdigest()[:8]
 
@@ -157,7 +176,7 @@ class Permission:
     def judge(self, objections: Sequence[Objection]) -> list[Problem]:
         """Returns the refusal, unless the codes allow all these objections."""
         groups = [group for kind in (False, True)
-                  if (group := [each for each in objections if each.is_about_new_rule == kind])]
+                  if (group := [each for each in objections if each.is_late == kind])]
         for group in groups:
             if make_code(group) in self.codes:
                 self.granted.update(group)

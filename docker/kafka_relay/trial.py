@@ -5,7 +5,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 
 from .cluster import Cluster
-from .guards import Objection, State, Table, list_hiding_patterns, list_rules, list_table_rule_hidings, object_to_change
+from .guards import (Objection, State, Table, list_hiding_patterns, list_rules, list_table_rule_hidings,
+                     object_to_change, object_to_joining)
 from .options import Options, as_list, omit
 from .pipeline import CheckRow, PipelineStep, read_state
 from .problems import Problem
@@ -17,6 +18,13 @@ LIST_TABLE_NAMES = """
 SELECT concat(nspname, '.', relname) FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 WHERE c.oid = ANY (%s::text[]::regclass[])"""
 
+LIST_MATCHING = """
+SELECT given FROM unnest(%s::text[]) given
+    JOIN pg_class c ON c.oid = coalesce(pg_partition_root(to_regclass(given)), to_regclass(given))
+    JOIN pg_namespace n ON n.oid = relnamespace
+WHERE EXISTS (SELECT FROM unnest(%s::text[]) pattern WHERE concat(nspname, '.', relname) ~* ('^(?:' || pattern || ')$'))
+"""
+
 
 @dataclass
 class Outcome:
@@ -26,6 +34,7 @@ class Outcome:
     before: State
     after: State | None = None  # None: it can't be known yet
     is_heir: bool = False
+    joining: dict[str, Table] = field(default_factory=dict)  # to be compared with what other pipelines hide
     changes: list[str] = field(default_factory=list)
     rows: list[CheckRow] = field(default_factory=list)
     warnings: list[Problem] = field(default_factory=list)
@@ -69,6 +78,7 @@ def alter_pipeline(outcome: Outcome, awaits_tables: bool) -> list[Objection]:
     objections = [Objection(f'pipeline "{step.name}": {text}') for text in texts]
     if awaits_tables:
         return objections
+    outcome.joining = omit(after.tables, before.tables)
     return objections + object_to_new_rules(step, before.options, outcome.warnings, list(after.tables))
 
 
@@ -144,6 +154,21 @@ class Trial:
                         outcome.rows = outcome.step.run_check({}) if shows_new and outcome.changes else []
                     else:
                         self.try_new_pipeline(outcome, awaits_tables, shows_new)
+            self.compare_pipelines()
+
+    def compare_pipelines(self) -> None:
+        """A table that joins a pipeline must not show what a pipeline that exists hides, and goes on hiding."""
+        states = {name: (state := read_state(self.session, name), state) for name in self.unnamed}
+        states |= {each.step.name: (each.before, each.after or each.before) for each in self.outcomes
+                   if each.step.exists}
+        for outcome in self.outcomes:
+            for other, (before, after) in omit(states, [outcome.step.name]).items() if outcome.joining else ():
+                excluded = list(outcome.joining)
+                for patterns in after.options.get("include"), after.options.get("exclude"), before.options.get("exclude"):
+                    excluded = self.session.fetch_list(LIST_MATCHING, excluded, as_list(patterns))
+                self.objections += [
+                    Objection(f'pipeline "{outcome.step.name}": {text}', is_late=True)
+                    for text in object_to_joining(outcome.joining, other, before.tables | after.tables, excluded)]
 
     def check_unwritten(self) -> None:
         """When a file takes over from variables or from SQL, none of its defaults may change anything."""
@@ -186,10 +211,22 @@ class Trial:
         if is_early or any(row.state == "missing" and row.item.startswith(("options", "table", "pipeline"))
                            for row in outcome.rows):
             return
-        if not outcome.is_heir:
-            findings = [Problem(f"{row.item}: {row.found}", hint=row.hint) for row in outcome.rows]
-            self.objections += object_to_new_rules(step, {}, findings, outcome.list_planned_tables(("ok", "warning")))
-        if shows_new and not outcome.is_heir and "start_slot" not in options:
+        if outcome.is_heir:
+            return
+        findings = [Problem(f"{row.item}: {row.found}", hint=row.hint) for row in outcome.rows]
+        planned = outcome.list_planned_tables(("ok", "warning"))
+        self.objections += object_to_new_rules(step, {}, findings, planned)
+        if self.session.run("SELECT 1 FROM kafka.relay_heir h WHERE name IS NOT NULL AND kafka.relay_awaits(h)"):
+            self.objections.append(Objection(f'pipeline "{step.name}" would be created, although the lost relay did '
+                                             "not have it, and may show what its pipelines hide", is_late=True))
+
+        # The pipelines of the first file may differ on purpose, also if a restart comes between their creations.
+        is_compared = bool(self.relay.row) and step.name not in self.relay.memory.get("first_pipelines", [])
+        preview = None
+        if shows_new or is_compared:
             # kafka.check() has the verdict. The call only shows the columns, and refuses more in a transaction.
             with suppress(Problem), self.session.transaction():
-                outcome.after = preview_pipeline(step, options, outcome.list_planned_tables())
+                preview = preview_pipeline(step, omit(options, ["start_slot"]), outcome.list_planned_tables())
+        outcome.after = None if "start_slot" in options else preview
+        if is_compared:
+            outcome.joining = preview.tables if preview else {name: Table(None, None, None) for name in planned}

@@ -59,17 +59,21 @@ $container->start;
 $container->log_shows(qr/agree with the file/, 'the first start applies the file');
 
 $container->write_file($file);
-is($container->run_script(['plan']), <<'END', 'the plan has tables, columns, snapshots and topics');
-0: pipeline "filed_audit"
+my $plan = $container->run_script(['plan']);
+is($plan =~ s/--allow \K\w+/CODE/r, <<'END', 'the plan has tables, columns, snapshots, topics and what is revealed');
+3: pipeline "filed_audit"
   + it is created
   + table public.orders, to filed_audit.public.orders
       in clear: id
       truncated to 1: card
   + snapshot of table public.orders, about 2 rows
   + topic filed_audit.public.orders
+ERROR:  the file has changes that need your permission
+DETAIL:  pipeline "filed_audit": column "card" of table public.orders would be sent truncated to 1, while it is omitted in pipeline "filed"
+HINT:  Correct the file. If you want these changes, run: kafka-relay apply --allow CODE
 END
 is(query($relay, 'SELECT pipeline FROM kafka.pipelines'), 'filed', 'the plan creates no pipeline');
-like($container->run_script(['apply']), qr/^0: /, 'apply adds the pipeline');
+like($container->allow($plan), qr/^0: /, 'apply adds the pipeline');
 is(list_rows(), 'r:1 r:2 r:1:4 r:2:4', 'both pipelines send with their masks');
 is(query($relay, <<'SQL'), '"auto"|kafka|false|t', 'the file has the recommended defaults');
 SELECT store, confirm, p.options -> 'resend_history', 'compression.type=lz4' = ANY (srvoptions)

@@ -128,6 +128,7 @@ foreach my $case (
 	[ '{card: omit}',         '{card: omit, id: hash}',      qr/"id" of the key of table public.orders would be/ ],
 	[ '{file: key}',          'not_to_be_shown_98765432109876543210',  qr/"mask_key" would change/ ],
 	[ "  slips:\n",           "  slps:\n",                   qr/"slps" would be created, while the file lacks "slips"/ ],
+	[ "pipelines:\n", "pipelines:\n  audit: {}\n", qr/"audit": column "card" .* in clear, while it is omitted in/ ],
 	[ '${URL}',               $staging,                      qr/"url" leads to a database that this relay has not/ ],
 	$relay->pg_version < 15 ? () : (
 		[ 'columns: [id]', '', qr/"cost" of table public.items would be sent in clear/ ],
@@ -216,7 +217,33 @@ like($container->allow(run_with(apply => $file)), qr/^0: /, 'the hint takes a ta
 wait_until { query($relay, q(SELECT to_regclass('crm.users'))) eq '' } 'the end of the copy';
 $container->health_becomes(qr/^0: healthy/, 'the container is healthy afterwards');
 
+# The pipelines of a first file may differ on purpose.
 $container->kill_all;
+query($source, 'CREATE TABLE t (id int PRIMARY KEY, ssn text); CREATE TABLE staff (id int PRIMARY KEY); '
+	  . 'CREATE TABLE open (id int PRIMARY KEY)', dbname => 'staging');
+my $second = Container->new('second', { URL => $staging, BROKERS => broker() });
+$file = <<'END';
+name: twice
+source:
+  url: ${URL}
+  include: public\..*
+kafka:
+  bootstrap.servers: ${BROKERS}
+pipelines:
+  twice_masked:
+    exclude: public\.staff
+    column_rules: [{pattern: '.*[.]ssn', mask: omit}]
+  twice_clear:
+    include: public\.t
+END
+$second->write_file($file);
+$second->start;
+$second->log_shows(qr/agree with the file/, 'a first start with a masked and a clear pipeline needs no permission');
+$second->write_file($file =~ s/public\\\.t$/.*/mr);
+like($second->run_script(['apply']), qr/^3: .*DETAIL: [^\n]*staff would be sent, while [^\n]* excludes it\nHINT/s,
+	'a wider "include" needs permission for a table that another pipeline excludes');
+$second->kill_all;
+
 unlike(slurp_file($_), qr/not_to_be_shown/, 'no secret is in ' . s{.*/}{}r)
   foreach "$container->{folder}/outputs", $relay->logfile;
 done_testing();

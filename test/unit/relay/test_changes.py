@@ -3,7 +3,7 @@ import copy
 import unittest
 
 from kafka_relay.document import Hidden
-from kafka_relay.guards import Column, Objection, Permission, State, Table, object_to_change
+from kafka_relay.guards import Column, Objection, Permission, State, Table, object_to_change, object_to_joining
 from kafka_relay.options import find_changes, find_table_changes, list_differing_defaults, merge, show
 
 
@@ -84,8 +84,20 @@ class GuardsTest(unittest.TestCase):
         self.assertEqual(self.list_objections(),
                          ['table t would have other topics, keys or partitions, because of "outbox.topic"'])
 
+    def test_a_joining_table_must_hide_what_another_pipeline_hides(self):
+        sent = self.before.tables
+        sent["t"].filter = "(id > 0)"
+        self.assertEqual(list(object_to_joining(sent, "p", sent, [])), [])
+        self.columns["name"] = Column("hash")
+        del self.columns["card"]
+        joining = self.after.tables | {"secrets": Table(None, None, None), "other": Table(None, None, None)}
+        self.assertEqual(list(object_to_joining(joining, "p", sent, ["secrets"])), [
+            'table t would be sent without the "where" of pipeline "p"',
+            'column "card" of table t would be sent in clear, while it is omitted in pipeline "p"',
+            'table secrets would be sent, while pipeline "p" excludes it'])
+
     def test_a_code_allows_only_its_objections(self):
-        first, second, rule = Objection("a"), Objection("b"), Objection("c", is_about_new_rule=True)
+        first, second, rule = Objection("a"), Objection("b"), Objection("c", is_late=True)
         refusal, = Permission(()).judge([first, second, rule])
         codes = refusal.hint.split()[-1].split(",")
         self.assertEqual(len(Permission(codes).judge([first, second, Objection("d")])), 1)
