@@ -2,7 +2,7 @@
 import sys
 from contextlib import suppress
 
-from . import variables, volume
+from . import capacity, variables, volume
 from .guards import Permission
 from .problems import BadUsage, Problem, log, raise_all
 from .settings import Inputs, Settings, find_config_file
@@ -73,6 +73,8 @@ def run_command(command: str, arguments: list[str]) -> None:
         check_start()
     elif command == "prepare-volume":
         prepare_volume()
+    elif command == "list-defaults":
+        print(*capacity.format_defaults(capacity.list_unset(volume.find_folder(), arguments)))
     elif command == "watch":
         from .watch import Watcher
         Watcher(int(arguments[0])).run()

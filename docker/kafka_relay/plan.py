@@ -3,6 +3,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from functools import cached_property
 
+from .capacity import format_defaults
 from .guards import Permission, State, Table
 from .pipeline import OWN_NAMES
 from .preview import SourceTable, create_stand_ins, list_source_tables
@@ -134,7 +135,7 @@ def open_session(stack: ExitStack, arguments: Sequence[str]) -> Session:
     except NoServer:
         pass
     print("No relay runs here, so this is the plan for an empty volume.")
-    return stack.enter_context(open_scratch_session([*PRELOAD, *arguments]))
+    return stack.enter_context(open_scratch_session([*PRELOAD, *format_defaults(), *arguments]))
 
 
 def show_plan(settings: Settings, permission: Permission, arguments: Sequence[str]) -> None:

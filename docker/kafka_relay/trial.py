@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 
+from . import capacity
 from .cluster import Cluster
 from .guards import (Objection, State, Table, list_hiding_patterns, list_rules, list_table_rule_hidings,
                      object_to_change, object_to_joining)
@@ -132,6 +133,7 @@ class Trial:
         """add_tables: may create stand-ins for the copies that will come. shows_new: new pipelines are created too"""
         if self.settings.is_file:
             self.check_unwritten()
+            self.check_capacity()
         if self.has_valid_relay:
             with self.note_problem():
                 self.objections += self.relay.list_objections()
@@ -183,6 +185,12 @@ class Trial:
             self.problems.append(Problem(
                 "the file's defaults would change settings that it doesn't name", "\n".join(lines),
                 "Write these values into the file to keep them. To change one, write its new value, or null."))
+
+    def check_capacity(self) -> None:
+        if not all(outcome.step.exists for outcome in self.outcomes):
+            limits = self.session.run("SELECT name, setting::int FROM pg_settings WHERE name = ANY (%s)",
+                                      list(capacity.NEEDED_BESIDES))
+            self.problems += capacity.find_lacks(dict(limits), len(self.outcomes) + len(self.unnamed))
 
     def check_cluster(self) -> None:
         """A mistyped address or password would stop the pipelines that run."""

@@ -156,6 +156,8 @@ foreach my $case (
 }
 is(read_catalog(), $catalog, 'no slip has changed anything');
 
+query($relay, 'ALTER SYSTEM SET max_worker_processes = 8');
+is(query($relay, 'SHOW max_worker_processes'), 80, 'the server of a file has workers for many pipelines');
 $container->kill_all;
 $container->write_file("name: [\n");
 query($source, 'INSERT INTO orders DEFAULT VALUES');
@@ -166,6 +168,9 @@ like(join("\n", @{ list_records('public.orders') }), qr/^c \{"id":2,"note":"n","
 	'after a start with a bad file the pipeline goes on as it was');
 $container->write_file($file);
 $container->health_becomes(qr/^0: healthy/, 'the corrected file ends that');
+is(query($relay, 'SHOW max_worker_processes; SHOW max_replication_slots'), "8\n80", "the user's own limit stays");
+like(run_with(plan => $file . join '', map { "  more_$_: {}\n" } 1 .. 3), qr/^3: .*is 8, but 4 pipelines need 9/s,
+	'plan names a lack of workers');
 
 # The pipeline's own pattern matches the new table, which would join before it has its mask.
 $file =~ s/include: public\\\.\.\*/include: [public\\..*, crm\\..*]/;

@@ -2,6 +2,7 @@
 import copy
 import unittest
 
+from kafka_relay.capacity import find_lacks
 from kafka_relay.document import Hidden
 from kafka_relay.guards import Column, Objection, Permission, State, Table, object_to_change, object_to_joining
 from kafka_relay.options import find_changes, find_table_changes, list_differing_defaults, merge, show
@@ -40,6 +41,14 @@ class OptionsTest(unittest.TestCase):
 
     def test_a_plan_shows_no_value_of_a_variable(self):
         self.assertEqual(show({"replace": [Hidden("hush")]}), "(from a variable)")
+
+
+class CapacityTest(unittest.TestCase):
+    def test_a_fourth_pipeline_lacks_a_worker_for_repairs(self):
+        limits = {"max_worker_processes": 8, "max_replication_slots": 10}
+        self.assertEqual(find_lacks(limits, 3), [])
+        lack, = find_lacks(limits, 4)
+        self.assertRegex(str(lack), '(?s)is 8, but 4 pipelines need 9.*"-c max_worker_processes=80"')
 
 
 class GuardsTest(unittest.TestCase):
