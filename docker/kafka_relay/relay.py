@@ -117,7 +117,7 @@ class RelayStep:
             f"~ {key}: {show(value)}" for key, value in changes.items()]
 
     def list_set_by_sql(self) -> list[str]:
-        wanted = omit(UNSET | make_resets(self.row["options"]) | self.options, self.find_changes()) if self.row else {}
+        wanted = omit(make_resets(self.row["options"]) | UNSET | self.options, self.find_changes()) if self.row else {}
         return [f"{key}: {show(self.present.get(key))}" for key, value in wanted.items()
                 if value != self.present.get(key)]
 

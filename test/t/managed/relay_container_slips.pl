@@ -232,6 +232,7 @@ name: twice
 source:
   url: ${URL}
   include: public\..*
+  set_replica_identity: true
 kafka:
   bootstrap.servers: ${BROKERS}
 pipelines:
@@ -244,6 +245,7 @@ END
 $second->write_file($file);
 $second->start;
 $second->log_shows(qr/agree with the file/, 'a first start with a masked and a clear pipeline needs no permission');
+is($second->run_script(['plan']), "0: Nothing would change.\n", 'plan takes no default for a value of SQL');
 $second->write_file($file =~ s/public\\\.t$/.*/mr);
 like($second->run_script(['apply']), qr/^3: .*DETAIL: [^\n]*staff would be sent, while [^\n]* excludes it\nHINT/s,
 	'a wider "include" needs permission for a table that another pipeline excludes');
