@@ -101,8 +101,10 @@ class Plan:
                 yield Problem(f'the names "pg.*" in the ACLs of pipeline "{outcome.step.name}" differ with each volume',
                               hint='To grant the ACLs beforehand, give it "transactional_id_prefix: relay".')
         if not outcome.step.exists:
+            # The relay has no copies of the tables that the source's "exclude" matches.
+            rows = [row for row in outcome.rows if row.item != "option exclude" or "exclude" in outcome.step.wanted.given]
             yield from (Problem(f'pipeline "{outcome.step.name}", {row.item}: {row.found}', hint=row.hint)
-                        for row in outcome.rows if row.state == "warning" and row.item.startswith(("table", "topic"))
+                        for row in rows if row.state == "warning" and row.item.startswith(("table", "topic"))
                         or row.item.startswith("option "))
 
     def print(self) -> None:

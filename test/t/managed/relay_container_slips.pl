@@ -225,13 +225,14 @@ $container->health_becomes(qr/^0: healthy/, 'the container is healthy afterwards
 # The pipelines of a first file may differ on purpose.
 $container->kill_all;
 query($source, 'CREATE TABLE t (id int PRIMARY KEY, ssn text); CREATE TABLE staff (id int PRIMARY KEY); '
-	  . 'CREATE TABLE open (id int PRIMARY KEY)', dbname => 'staging');
+	  . 'CREATE TABLE open (id int); CREATE TABLE unwanted (id int PRIMARY KEY)', dbname => 'staging');
 my $second = Container->new('second', { URL => $staging, BROKERS => broker() });
 $file = <<'END';
 name: twice
 source:
   url: ${URL}
   include: public\..*
+  exclude: public\.unwanted
   set_replica_identity: true
 kafka:
   bootstrap.servers: ${BROKERS}
@@ -242,6 +243,9 @@ pipelines:
   twice_clear:
     include: public\.t
 END
+$second->write_file($file =~ s/ +set_replica_identity.*\n//r);
+$plan = $second->run_script([ 'plan', Container::list_stage_settings() ]);
+like($plan, qr/^0: No relay runs here(?!.*matches no table)/s, 'the first plan has no warning of an inherited "exclude"');
 $second->write_file($file);
 $second->start;
 $second->log_shows(qr/agree with the file/, 'a first start with a masked and a clear pipeline needs no permission');
