@@ -11,7 +11,8 @@ SELECT EXISTS (SELECT FROM pg_extension WHERE extname = 'transactional_kafka') A
 
 \if :has_extension
 	WITH part (is_well, line) AS (
-		SELECT false, concat_ws(': ', :'settings' || ' not applied yet', memory ->> 'refusal',
+		SELECT false, :'settings' || ' not applied yet: ' || coalesce(
+			memory ->> 'refusal' || '. Correct the cause and run "kafka-relay apply", which prints the whole error',
 			'the container''s log has the progress or the error')
 		FROM CAST(:'memory' AS jsonb) memory
 		WHERE (memory ->> 'applied_for_start')::numeric IS DISTINCT FROM extract(epoch FROM pg_postmaster_start_time())

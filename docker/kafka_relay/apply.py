@@ -107,7 +107,7 @@ def apply(read_settings: Callable[[], Settings], permission: Permission) -> None
             with suppress(Problem):
                 if find_config_file() and session.has_own_server():
                     session.remember({"applied_for_start": None,
-                                      "refusal": error.message if isinstance(error, Problem) else None})
+                                      "refusal": error.message if isinstance(error, Problem) else "an internal error"})
             raise
     print(f'kafka-relay: relay "{settings.relay.name}" and its pipeline'
           + ("s agree with the file" if settings.is_file else " agree with the variables"), flush=True)

@@ -88,7 +88,7 @@ $container->write_file($file =~ s/ +tables:\n.*\n.*\n//r =~ s/repair: off/repair
 like($container->run_script(['apply']), qr/^3: .*"card" of table public.orders would be sent in clear.*--allow/s,
 	'a lost mask is refused');
 is(read_catalog(), $catalog, 'the refused file changes no pipeline');
-like($container->run_script(['health']), qr/^1: unhealthy\nthe file is not applied yet: .* need your permission/,
+like($container->run_script(['health']), qr/^1: unhealthy\nthe file is not applied yet: .* your permission.*relay apply"/,
 	'the refused file makes the health check fail');
 
 $container->write_file($file);
