@@ -89,6 +89,7 @@ def apply_settings(session: Session, settings: Settings, permission: Permission)
                            hint=f"Add it to the file, or CALL kafka.drop_pipeline('{name}')."))
     if settings.is_file:
         volume.remove_unused_files(settings.access)
+        raise_all([problem for step in steps for problem in step.refuse_differences()])
 
     # health.sql looks for these.
     session.remember({"applied_for_start": session.fetch("SELECT extract(epoch FROM pg_postmaster_start_time())::text"),

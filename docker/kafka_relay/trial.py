@@ -68,10 +68,15 @@ def object_to_new_rules(step: PipelineStep, earlier: Options, findings: list[Pro
 def alter_pipeline(outcome: Outcome, awaits_tables: bool) -> list[Objection]:
     """Changes an existing pipeline in the caller's transaction, and returns what speaks against that."""
     step, before = outcome.step, outcome.before
+    has_differed = bool(step.list_differences())
     with step.session.collect_warnings() as outcome.warnings:
         outcome.changes = step.alter(before, awaits_tables)
     after = outcome.after = read_state(step.session, step.name)
     before.options |= step.memory["held"] or {}
+
+    # A pipeline that has waited with a slip has sent nothing, and now gets the options of the lost one.
+    if has_differed and not step.list_differences():
+        return []
     texts = object_to_change(before, after, step.session.split_pattern)
     if (step.memory["has_own_include"] and "include" not in step.wanted.given
             and after.options.get("include") != before.options.get("include")):

@@ -253,6 +253,18 @@ is($second->run_script(['plan']), "0: Nothing would change.\n", 'plan takes no d
 $second->write_file($file =~ s/public\\\.t$/.*/mr);
 like($second->run_script(['apply']), qr/^3: .*DETAIL: [^\n]*staff would be sent, while [^\n]* excludes it\nHINT/s,
 	'a wider "include" needs permission for a table that another pipeline excludes');
+
+$second->lose_volume;
+$second->write_file("$file  stray: {}\n");
+$second->start;
+$second->log_shows(qr/"stray" would be created, although the lost relay did not/, 'an empty volume refuses a stray');
+$second->write_file($file =~ s/ +exclude: public..staff\n//r);
+$second->log_shows(qr/the file differs from the lost.*did not send table public.staff.*Correct the file, so/s,
+	'an empty volume names a slip in the file');
+unlike($second->read_log, qr/agree with the file/, 'the log does not claim that such a file is applied');
+$second->write_file($file);
+like($second->run_script(['apply']), qr/^0: /, 'the restored file needs no permission');
+$second->health_becomes(qr/^0: healthy\n(?!.*sends nothing)/s, 'the restored file brings the pipelines back');
 $second->kill_all;
 
 unlike(slurp_file($_), qr/not_to_be_shown/, 'no secret is in ' . s{.*/}{}r)
