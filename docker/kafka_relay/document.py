@@ -177,6 +177,7 @@ def describe_syntax_error(error: yaml.MarkedYAMLError, name: str) -> Problem:
     place = f"{name}, line {mark.line + 1}, column {mark.column + 1}" if mark else name
     found = ", ".join(filter(None, (error.context, error.problem)))
     hint = next(hint for word, hint in SYNTAX_HINTS.items() if word in found)
+    found = found.replace("could not find expected ':'", "could not find a colon with a space after it")
     return Problem(f"{place}: " + re.sub(r""",? (but (found|got) )?['"].*""", "", found), hint=hint)
 
 

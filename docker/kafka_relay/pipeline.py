@@ -38,6 +38,13 @@ class CheckRow:
         return f"{self.item}: {self.found}" + (f"\n{self.hint}" if self.hint else "")
 
 
+def adapt_table_hint(hint: str) -> str:
+    """The extension takes the stand-ins of a plan for tables of its own server."""
+    hint = re.sub(r"""SELECT kafka\.alter_pipeline\('[^']*', '\{"set_replica_identity": true\}'\)""",
+                  '"set_replica_identity: true" below "source"', hint)
+    return f"{hint} Alter the table at the source." if "ALTER TABLE" in hint and "at the source" not in hint else hint
+
+
 def read_state(session: Session, name: str) -> State:
     state = State(session.fetch("SELECT options FROM kafka.pipeline WHERE name = %s", name) or {})
     for table, *facts in session.run(
@@ -104,17 +111,21 @@ class PipelineStep:
                        "has_own_include": "include" in self.wanted.given or None})
 
     def locate(self, message: str) -> str:
-        """Returns the place in the file of the key that a message of the extension names."""
+        """Returns the place in the file of the key or value that a message of the extension names."""
         nodes = list(self.wanted.node.walk())
         table = next((node for key, node in nodes if key and f"table public.{key} " in message
                       or "." in key and f"table {key} " in message), None)
         nodes = [*(table.walk() if table else ()), *nodes]
         names = re.findall(r'"([^"]+)"', re.sub(r'pipeline "[^"]*"', "", message))
-        return next((node for name in names for key, node in nodes if key == name), table or self.wanted.node).place
+        by_key = [node for name in names for key, node in nodes if key == name]
+        by_value = [node for name in names for _, node in nodes
+                    if isinstance(node.value, str) and re.search(rf"\b{re.escape(name)}\b", node.value)]
+        return next(iter(by_key), table or next(iter(by_value), self.wanted.node)).place
 
     def run_check(self, options: Options) -> list[CheckRow]:
-        return [CheckRow(*row) for row in self.session.run(
-            "SELECT * FROM kafka.check('events', %s, options => %s)", self.name, options)]
+        rows = self.session.run("SELECT * FROM kafka.check('events', %s, options => %s)", self.name, options)
+        return [CheckRow(item, state, found, adapt_table_hint(hint) if hint and self.is_file else hint)
+                for item, state, found, hint in rows]
 
     def find_lacks(self, rows: list[CheckRow], is_heir: Callable[[], bool]) -> list[Problem]:
         """A pipeline that continues a lost one gets that one's transactional ids and progress topic.
@@ -224,7 +235,8 @@ class PipelineStep:
             if table is None and awaits_tables:
                 continue
             if table is None:
-                raise Problem(f"{self.wanted.node.place} names the table {name}, of which the relay has no copy",
+                place = self.locate(f"table {name} ") if self.is_file else self.wanted.node.place
+                raise Problem(f"{place} names the table {name}, of which the relay has no copy",
                               hint='If the source lacks the table, or the patterns don\'t match it, remove it from '
                                    '"tables".')
             changes = self.find_table_changes(table, earlier, wanted or {}, state)

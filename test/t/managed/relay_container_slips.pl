@@ -148,7 +148,9 @@ foreach my $case (
 	[ '${BROKERS}',     '127.0.0.1:1',    qr/the new settings below "kafka" don't work/ ],
 	[ '${BROKERS}',     '${BROKER_LIST}', qr/line 11: the variable BROKER_LIST is not set/ ],
 	[ 'name: slips',    'name: other',    qr/Write "name: slips"/ ],
-	[ '{card: omit}',   '{crad: omit}',   qr/"crad"/ ])
+	[ '{card: omit}',   '{crad: omit}',   qr/"crad"/ ],
+	[ '  orders:',      '  odrers:',      qr/line 20 names the table public.odrers/ ],
+	$relay->pg_version < 15 ? () : [ 'where: id', 'where: di', qr/line 24: column "di" does not exist/ ])
 {
 	my ($old, $new, $error) = @$case;
 
@@ -246,6 +248,7 @@ END
 $second->write_file($file =~ s/ +set_replica_identity.*\n//r);
 $plan = $second->run_script([ 'plan', Container::list_stage_settings() ]);
 like($plan, qr/^0: No relay runs here(?!.*matches no table)/s, 'the first plan has no warning of an inherited "exclude"');
+like($plan, qr/^HINT: .*"set_replica_identity: true" below "source"/m, 'the first plan proposes a line for the file');
 $second->write_file($file);
 $second->start;
 $second->log_shows(qr/agree with the file/, 'a first start with a masked and a clear pipeline needs no permission');

@@ -146,6 +146,7 @@ pipelines:
                 ("line 7.*undefined alias.*quotes", FIRST + "  mask_key: *hush\n"),
                 ("line 7: .* needs quotes", FIRST + "  mask_key: !hush\n"),
                 ("line 7: the key is not a name", FIRST + "  mask_key=hush: a\n"),
+                ("could not find a colon with a space", FIRST + "  sasl.password:hush\n  client.id: a\n"),
                 ("line 7.*single quotes", FIRST + '  mask_key: "hush\\."\n'),
                 ("line 7.*with spaces", FIRST + "\tmask_key: hush\n"),
                 ("line 7.*UTF-8", FIRST.encode() + b"  mask_key: hush\xe4\n"),
