@@ -161,7 +161,7 @@ def object_to_joining(tables: dict[str, Table], other: str, sent: dict[str, Tabl
         for name, there in sent[table].columns.items():
             here = new.columns.get(name, Column("clear"))
             if here.measure_exposure() > there.measure_exposure():
-                yield f'column "{name}" of table {table} would be sent {here}, while it is {there} in pipeline "{other}"'
+                yield f'column "{name}" of table {table} would be sent {here}, but is {there} in "{other}"'
 
 
 def make_code(objections: Iterable[Objection]) -> str:

@@ -102,7 +102,8 @@ class Plan:
                               hint='To grant the ACLs beforehand, give it "transactional_id_prefix: relay".')
         if not outcome.step.exists:
             # The relay has no copies of the tables that the source's "exclude" matches.
-            rows = [row for row in outcome.rows if row.item != "option exclude" or "exclude" in outcome.step.wanted.given]
+            is_inherited = "exclude" not in outcome.step.wanted.given
+            rows = [row for row in outcome.rows if not (is_inherited and row.item == "option exclude")]
             yield from (Problem(f'pipeline "{outcome.step.name}", {row.item}: {row.found}', hint=row.hint)
                         for row in rows if row.state == "warning" and row.item.startswith(("table", "topic"))
                         or row.item.startswith("option "))

@@ -171,8 +171,8 @@ class Trial:
         for outcome in self.outcomes:
             for other, (before, after) in omit(states, [outcome.step.name]).items() if outcome.joining else ():
                 excluded = list(outcome.joining)
-                for patterns in after.options.get("include"), after.options.get("exclude"), before.options.get("exclude"):
-                    excluded = self.session.fetch_list(LIST_MATCHING, excluded, as_list(patterns))
+                for state, option in (after, "include"), (after, "exclude"), (before, "exclude"):
+                    excluded = self.session.fetch_list(LIST_MATCHING, excluded, as_list(state.options.get(option)))
                 self.objections += [
                     Objection(f'pipeline "{outcome.step.name}": {text}', is_late=True)
                     for text in object_to_joining(outcome.joining, other, before.tables | after.tables, excluded)]

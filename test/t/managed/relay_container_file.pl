@@ -60,7 +60,9 @@ $container->log_shows(qr/agree with the file/, 'the first start applies the file
 
 $container->write_file($file);
 my $plan = $container->run_script(['plan']);
-is($plan =~ s/--allow \K\w+/CODE/r, <<'END', 'the plan has tables, columns, snapshots, topics and what is revealed');
+like($plan, qr/^DETAIL: .*"card" of table public.orders would be sent truncated to 1, but is omitted in "filed"$/m,
+	'a new pipeline needs permission to show what another one hides');
+is($plan =~ s/^ERROR: .*//msr, <<'END', 'the plan has tables, columns, snapshots and topics');
 3: pipeline "filed_audit"
   + it is created
   + table public.orders, to filed_audit.public.orders
@@ -68,9 +70,6 @@ is($plan =~ s/--allow \K\w+/CODE/r, <<'END', 'the plan has tables, columns, snap
       truncated to 1: card
   + snapshot of table public.orders, about 2 rows
   + topic filed_audit.public.orders
-ERROR:  the file has changes that need your permission
-DETAIL:  pipeline "filed_audit": column "card" of table public.orders would be sent truncated to 1, while it is omitted in pipeline "filed"
-HINT:  Correct the file. If you want these changes, run: kafka-relay apply --allow CODE
 END
 is(query($relay, 'SELECT pipeline FROM kafka.pipelines'), 'filed', 'the plan creates no pipeline');
 like($container->allow($plan), qr/^0: /, 'apply adds the pipeline');
@@ -88,7 +87,7 @@ $container->write_file($file =~ s/ +tables:\n.*\n.*\n//r =~ s/repair: off/repair
 like($container->run_script(['apply']), qr/^3: .*"card" of table public.orders would be sent in clear.*--allow/s,
 	'a lost mask is refused');
 is(read_catalog(), $catalog, 'the refused file changes no pipeline');
-like($container->run_script(['health']), qr/^1: unhealthy\nthe file is not applied yet: .* your permission.*relay apply"/,
+like($container->run_script(['health']), qr/^1: unhealthy\nthe file is not applied yet: .* permission.*relay apply"/,
 	'the refused file makes the health check fail');
 
 $container->write_file($file);

@@ -128,7 +128,7 @@ foreach my $case (
 	[ '{card: omit}',         '{card: omit, id: hash}',      qr/"id" of the key of table public.orders would be/ ],
 	[ '{file: key}',          'not_to_be_shown_98765432109876543210',  qr/"mask_key" would change/ ],
 	[ "  slips:\n",           "  slps:\n",                   qr/"slps" would be created, while the file lacks "slips"/ ],
-	[ "pipelines:\n", "pipelines:\n  audit: {}\n", qr/"audit": column "card" .* in clear, while it is omitted in/ ],
+	[ "pipelines:\n", "pipelines:\n  audit: {}\n", qr/"audit": column "card" .* in clear, but is omitted in/ ],
 	[ '${URL}',               $staging,                      qr/"url" leads to a database that this relay has not/ ],
 	$relay->pg_version < 15 ? () : (
 		[ 'columns: [id]', '', qr/"cost" of table public.items would be sent in clear/ ],
@@ -227,7 +227,7 @@ $container->health_becomes(qr/^0: healthy/, 'the container is healthy afterwards
 # The pipelines of a first file may differ on purpose.
 $container->kill_all;
 query($source, 'CREATE TABLE t (id int PRIMARY KEY, ssn text); CREATE TABLE staff (id int PRIMARY KEY); '
-	  . 'CREATE TABLE open (id int); CREATE TABLE unwanted (id int PRIMARY KEY)', dbname => 'staging');
+	  . 'CREATE TABLE open (id int); CREATE TABLE unwanted (id int PRIMARY KEY)', database => 'staging');
 my $second = Container->new('second', { URL => $staging, BROKERS => broker() });
 $file = <<'END';
 name: twice
@@ -247,7 +247,7 @@ pipelines:
 END
 $second->write_file($file =~ s/ +set_replica_identity.*\n//r);
 $plan = $second->run_script([ 'plan', Container::list_stage_settings() ]);
-like($plan, qr/^0: No relay runs here(?!.*matches no table)/s, 'the first plan has no warning of an inherited "exclude"');
+like($plan, qr/^0: No relay runs here(?!.*matches no table)/s, 'the first plan accepts an inherited "exclude"');
 like($plan, qr/^HINT: .*"set_replica_identity: true" below "source"/m, 'the first plan proposes a line for the file');
 $second->write_file($file);
 $second->start;

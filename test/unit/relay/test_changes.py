@@ -102,7 +102,7 @@ class GuardsTest(unittest.TestCase):
         joining = self.after.tables | {"secrets": Table(None, None, None), "other": Table(None, None, None)}
         self.assertEqual(list(object_to_joining(joining, "p", sent, ["secrets"])), [
             'table t would be sent without the "where" of pipeline "p"',
-            'column "card" of table t would be sent in clear, while it is omitted in pipeline "p"',
+            'column "card" of table t would be sent in clear, but is omitted in "p"',
             'table secrets would be sent, while pipeline "p" excludes it'])
 
     def test_a_code_allows_only_its_objections(self):
