@@ -6,6 +6,7 @@ from kafka_relay.capacity import find_lacks
 from kafka_relay.document import Hidden
 from kafka_relay.guards import Column, Objection, Permission, State, Table, object_to_change, object_to_joining
 from kafka_relay.options import find_changes, find_table_changes, list_differing_defaults, merge, show
+from kafka_relay.pipeline import adapt_table_hint
 
 
 def make_rules(*pairs):
@@ -41,6 +42,11 @@ class OptionsTest(unittest.TestCase):
 
     def test_a_plan_shows_no_value_of_a_variable(self):
         self.assertEqual(show({"replace": [Hidden("hush")]}), "(from a variable)")
+
+    def test_a_hint_says_once_where_to_alter_a_table(self):
+        hint = adapt_table_hint("Use ALTER TABLE t REPLICA IDENTITY FULL.")
+        self.assertEqual(hint, "Use ALTER TABLE t REPLICA IDENTITY FULL. Alter the table at the source.")
+        self.assertEqual(adapt_table_hint(hint), hint)
 
 
 class CapacityTest(unittest.TestCase):
