@@ -875,6 +875,15 @@ $$;
 COMMENT ON FUNCTION kafka.relay_digest_by_names(jsonb) IS 'internal: the digest of a table that an upgrade keeps';
 REVOKE ALL ON FUNCTION kafka.relay_digest_by_names(jsonb) FROM PUBLIC;
 
+CREATE FUNCTION kafka.relay_digest_mask_key(p kafka.pipeline) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT left(md5(option_value), 4) FROM pg_user_mappings, pg_options_to_table(umoptions)
+	WHERE srvid = p.server_oid AND umuser IN (p.owner::oid, 0) AND option_name = 'mask_key'
+	ORDER BY umuser DESC LIMIT 1
+$$;
+COMMENT ON FUNCTION kafka.relay_digest_mask_key(kafka.pipeline) IS 'internal: a short digest of the key for hashes';
+REVOKE ALL ON FUNCTION kafka.relay_digest_mask_key(kafka.pipeline) FROM PUBLIC;
+
 CREATE OR REPLACE FUNCTION kafka.relay_digest_options(options jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_object_agg(key, md5(value)), '{}') FROM jsonb_each_text(options)
@@ -1283,6 +1292,10 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 	FROM noted, (VALUES ('transactional_id_prefix', 'prefix'), ('progress_topic', 'progress_topic')) n (option, field)
 	WHERE p.options -> option <> former -> field
 	UNION
+	SELECT 'had another mask_key in its user mapping' FROM noted
+	WHERE former ->> 'mask_key' <> kafka.relay_digest_mask_key(p) AND EXISTS (
+		SELECT FROM kafka.relay_list_lost(p.name, 'table') WHERE is_current AND note -> 'hidden' @> '[{"mask": "hash"}]')
+	UNION
 	SELECT format('had the masks %s for table %s', masks, root) FROM kafka.relay_list_lost_masks(p)
 	UNION
 	SELECT format('%s for table %s', difference, root) FROM kafka.relay_pair_tables(p), LATERAL (
@@ -1370,7 +1383,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 		SELECT jsonb_strip_nulls(jsonb_build_object('is', 'pipeline', 'progress_topic', s.progress_topic,
 			'prefix', s.prefix, 'pool_size', s.pool_size, 'options', kafka.relay_digest_options(p.options),
 			'edition', (SELECT max(edition) FROM kafka.relay_list_shared_options()),
-			'continue_source', p.options -> 'continue_source'))
+			'mask_key', kafka.relay_digest_mask_key(p), 'continue_source', p.options -> 'continue_source'))
 		UNION ALL SELECT kafka.relay_note_tables(p)
 		UNION ALL SELECT kafka.relay_note_copies(p)
 		UNION ALL SELECT kafka.relay_note_topics(p.pipeline_id)) n (note)
@@ -1695,6 +1708,7 @@ BEGIN
 	RETURN md5(concat(
 		(SELECT (heartbeat -> 'proven', confirm, store) FROM kafka.relay),
 		ARRAY(SELECT (pipeline_id, kafka.relay_list_supplied(pipeline_id)) FROM kafka.pipeline ORDER BY 1),
+		ARRAY(SELECT (pipeline_id, kafka.relay_digest_mask_key(p)) FROM kafka.pipeline p ORDER BY 1),
 		ARRAY(SELECT (pipeline_id, started, prefix, pool_size) FROM kafka.pipeline_state ORDER BY 1),
 		ARRAY(SELECT (pipeline_id, kafka.relay_list_passed_wanted(pipeline_id)) FROM kafka.pipeline ORDER BY 1),
 		(SELECT sum(hashtextextended(xmin::text, 0)) FROM (

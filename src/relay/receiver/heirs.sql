@@ -117,6 +117,10 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 	FROM noted, (VALUES ('transactional_id_prefix', 'prefix'), ('progress_topic', 'progress_topic')) n (option, field)
 	WHERE p.options -> option <> former -> field
 	UNION
+	SELECT 'had another mask_key in its user mapping' FROM noted
+	WHERE former ->> 'mask_key' <> kafka.relay_digest_mask_key(p) AND EXISTS (
+		SELECT FROM kafka.relay_list_lost(p.name, 'table') WHERE is_current AND note -> 'hidden' @> '[{"mask": "hash"}]')
+	UNION
 	SELECT format('had the masks %s for table %s', masks, root) FROM kafka.relay_list_lost_masks(p)
 	UNION
 	SELECT format('%s for table %s', difference, root) FROM kafka.relay_pair_tables(p), LATERAL (

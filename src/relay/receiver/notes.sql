@@ -42,6 +42,16 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_digest_options(jsonb) IS 'internal: a digest of each option that a successor shares';
 
+-- Each role at the source can read the notes.  So this digest has only 16 bits: enough to notice another key, and too
+-- few to confirm a guess.
+CREATE FUNCTION kafka.relay_digest_mask_key(p kafka.pipeline) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT left(md5(option_value), 4) FROM pg_user_mappings, pg_options_to_table(umoptions)
+	WHERE srvid = p.server_oid AND umuser IN (p.owner::oid, 0) AND option_name = 'mask_key'
+	ORDER BY umuser DESC LIMIT 1
+$$;
+COMMENT ON FUNCTION kafka.relay_digest_mask_key(kafka.pipeline) IS 'internal: a short digest of the key for hashes';
+
 CREATE FUNCTION kafka.relay_note_tables(p kafka.pipeline) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH hidden AS (
@@ -168,7 +178,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 		SELECT jsonb_strip_nulls(jsonb_build_object('is', 'pipeline', 'progress_topic', s.progress_topic,
 			'prefix', s.prefix, 'pool_size', s.pool_size, 'options', kafka.relay_digest_options(p.options),
 			'edition', (SELECT max(edition) FROM kafka.relay_list_shared_options()),
-			'continue_source', p.options -> 'continue_source'))
+			'mask_key', kafka.relay_digest_mask_key(p), 'continue_source', p.options -> 'continue_source'))
 		UNION ALL SELECT kafka.relay_note_tables(p)
 		UNION ALL SELECT kafka.relay_note_copies(p)
 		UNION ALL SELECT kafka.relay_note_topics(p.pipeline_id)) n (note)
@@ -184,6 +194,7 @@ BEGIN
 	RETURN md5(concat(
 		(SELECT (heartbeat -> 'proven', confirm, store) FROM kafka.relay),
 		ARRAY(SELECT (pipeline_id, kafka.relay_list_supplied(pipeline_id)) FROM kafka.pipeline ORDER BY 1),
+		ARRAY(SELECT (pipeline_id, kafka.relay_digest_mask_key(p)) FROM kafka.pipeline p ORDER BY 1),
 		ARRAY(SELECT (pipeline_id, started, prefix, pool_size) FROM kafka.pipeline_state ORDER BY 1),
 		ARRAY(SELECT (pipeline_id, kafka.relay_list_passed_wanted(pipeline_id)) FROM kafka.pipeline ORDER BY 1),
 		(SELECT sum(hashtextextended(xmin::text, 0)) FROM (
