@@ -38,8 +38,7 @@
 	"OFFSET 0) t WHERE (is_new OR has_ranges) AND EXISTS (SELECT FROM pg_class WHERE oid = id) OFFSET 0) a " \
 	"WHERE bytes IS NOT NULL"
 
-/* The objects at the source have this function from version 1.7 on. */
-#define KNOWS_OBSTACLES "SELECT WHERE to_regproc('kafka_relay_NAME.find_read_obstacle') IS NOT NULL"
+/* The objects at the source have find_read_obstacle() from version 1.7 on. */
 #define HAS_RANGES "kafka_relay_NAME.find_read_obstacle(id, kafka_relay_NAME.find_range_key(id, NULL)) IS NULL"
 
 static int64 ask_us = 0;
@@ -86,7 +85,7 @@ choose_stored(void *arg)
 
 	if (asked != NULL)
 	{
-		bool		is_exact = tk_ask_source(tk_control, relay, KNOWS_OBSTACLES, TK_NO_ARGS).nrows > 0;
+		bool		is_exact = tk_has_source_function(tk_control, relay, "find_read_obstacle");
 
 		answer = tk_text_at(tk_ask_source(tk_control, relay, is_exact ? MEASURE(HAS_RANGES) : MEASURE("guess"),
 										  TK_ARGS(asked)), 0, 0);

@@ -216,7 +216,7 @@ tk_match_table_rules(const List *rules, const char *schema, const char *table)
 		TkColumnRule beginning = {.pattern = ((const TkTableRule *) lfirst(lc))->pattern};
 
 		if (tk_rule_may_match(&beginning, name) &&
-			name_matches(tk_join_patterns(list_make1(beginning.pattern)), schema, table))
+			tk_text_matches(tk_join_patterns(list_make1(beginning.pattern)), name))
 			return lfirst(lc);
 	}
 	return NULL;
