@@ -185,7 +185,7 @@ tk_note_remasked_row(const TkRelation *relation, uint64 serial)
 
 /*
  * The session that allows a column warns only of the rows that it can see.  While a table has the warning of a hidden
- * key, the end of that warning will have the table sent anew (sql/warnings/hidden_key.c).
+ * key, the end of that warning will have the table sent anew (sql/masks/hidden_key.c).
  */
 static void
 judge_concealed(Oid relid, const Concealed *concealed)

@@ -13,8 +13,8 @@
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/api/functions.h"
+#include "sql/masks/kept_hidden.h"
 #include "sql/tables/sent.h"
-#include "sql/warnings/kept_hidden.h"
 
 PG_FUNCTION_INFO_V1(tk_relay_warn);
 PG_FUNCTION_INFO_V1(tk_relay_keep_masks);

@@ -15,7 +15,7 @@
 /* pg_class, kafka.pipeline: one call of create_pipeline_if_not_exists() or drop_pipeline_if_exists() at a time */
 #define TK_LOCK_CONDITIONAL 3
 
-/* kafka.pipeline_table, the user's table: DDL may be about to insert that table's row (sql/tables/masked.c) */
+/* kafka.pipeline_table, the user's table: DDL may be about to insert that table's row (sql/masks/masked.c) */
 #define TK_LOCK_TABLE_OPTIONS 0
 
 /* kafka.pipeline, the pipeline's id: a drop waits for prepared calls of produce() (sql/produce/producers.h) */

@@ -28,9 +28,9 @@
 #include "server/pg_compat.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/slot.h"
+#include "sql/masks/masked.h"
 #include "sql/produce/allowed.h"
 #include "sql/produce/produce.h"
-#include "sql/tables/masked.h"
 #include "worker/load.h"
 #include "worker/trouble.h"
 

@@ -135,7 +135,7 @@ extern bool tk_share_definition(int32 pipeline_id);
  * Deletes the rows of tables that were dropped, or removed from the pipeline,
  * before a position that is in Kafka.  The next start looks again at rows that an open transaction has locked.  TK_DROPPED_NOW: what dropped_at is until the
  * next start of the pipeline's process.  A table that still exists keeps the options that hide data
- * (sql/tables/masked.c, selection.c).
+ * (sql/masks/masked.c, selection.c).
  */
 #define TK_DROPPED_NOW "FFFFFFFF/FFFFFFFF"
 

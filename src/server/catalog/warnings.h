@@ -76,7 +76,7 @@ extern bool tk_has_stale_keys(const TkDefinition *d, Oid table);
 
 /*
  * A warning not_sent whose reason begins with these words is about a table of the pipeline, and not one that waits
- * to join.  Only a review withdraws it, because its end has consequences: see sql/warnings/hidden_key.c.  For the same
+ * to join.  Only a review withdraws it, because its end has consequences: see sql/masks/hidden_key.c.  For the same
  * reason it is stored although the table's options ignore it.  Stored rows have this text, so it must never change.
  */
 #define TK_HIDDEN_KEY "the key of table "

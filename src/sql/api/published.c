@@ -27,7 +27,7 @@
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
 #include "sql/api/functions.h"
-#include "sql/ddl/sent_columns.h"
+#include "sql/masks/sent_columns.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/sent.h"
 

@@ -39,8 +39,8 @@
 #include "server/table/sending.h"
 #include "sql/api/restored.h"
 #include "sql/auto_join/inherited.h"
-#include "sql/tables/masked.h"
-#include "sql/warnings/kept_hidden.h"
+#include "sql/masks/kept_hidden.h"
+#include "sql/masks/masked.h"
 
 PG_FUNCTION_INFO_V1(tk_note_restore);
 

@@ -36,12 +36,12 @@
 #include "sql/auto_join/identity_choice.h"
 #include "sql/auto_join/inherited.h"
 #include "sql/auto_join/vacated.h"
+#include "sql/masks/masked_topics.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
 #include "sql/tables/table_rules.h"
 #include "sql/tables/tables.h"
-#include "sql/warnings/masked_topics.h"
 #include "sql/warnings/review.h"
 
 /* Makes the worker use the new definition from this transaction on.  Returns false if the pipeline was dropped. */

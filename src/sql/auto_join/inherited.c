@@ -18,10 +18,10 @@
 #include "server/table/table_key.h"
 #include "sql/auto_join/inherited.h"
 #include "sql/auto_join/touched.h"
+#include "sql/masks/kept_hidden.h"
+#include "sql/masks/masked.h"
 #include "sql/tables/filter_text.h"
-#include "sql/tables/masked.h"
 #include "sql/tables/selection.h"
-#include "sql/warnings/kept_hidden.h"
 
 bool
 tk_hides_anything(const TkVacated *vacated)

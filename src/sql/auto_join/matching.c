@@ -30,13 +30,13 @@
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/auto_join/withheld.h"
+#include "sql/masks/masked_topics.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/joining.h"
 #include "sql/tables/resync.h"
 #include "sql/tables/selection.h"
 #include "sql/tables/table_rules.h"
 #include "sql/tables/tables.h"
-#include "sql/warnings/masked_topics.h"
 #include "sql/warnings/topic_history.h"
 
 /* Nobody reviews a table that joins by itself, so it stays out if it might reveal what was hidden until now. */

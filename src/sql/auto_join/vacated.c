@@ -32,8 +32,8 @@
 #include "server/table/table_topic.h"
 #include "sql/auto_join/own_identity.h"
 #include "sql/auto_join/vacated.h"
+#include "sql/masks/kept_hidden.h"
 #include "sql/tables/selection.h"
-#include "sql/warnings/kept_hidden.h"
 
 /* A name without options is forgotten after this time. */
 #define MEMORY_USECS (30 * USECS_PER_DAY)

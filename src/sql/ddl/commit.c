@@ -29,10 +29,10 @@
 #include "sql/ddl/commit.h"
 #include "sql/ddl/databases.h"
 #include "sql/ddl/ddl_notes.h"
-#include "sql/ddl/sent_columns.h"
+#include "sql/masks/masked_copies.h"
+#include "sql/masks/sent_columns.h"
 #include "sql/produce/producers.h"
 #include "sql/tables/joining.h"
-#include "sql/warnings/masked_copies.h"
 #include "sql/warnings/review.h"
 
 static bool

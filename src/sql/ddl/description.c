@@ -392,7 +392,7 @@ diff_options(const TkDescription *before, const TkDescription *after)
 	if (strcmp(before->topic, after->topic) != 0)
 		return TK_DIFF_TOPIC;
 
-	/* When a hidden key is allowed, the whole table is sent anew (warnings/hidden_key.c). */
+	/* When a hidden key is allowed, the whole table is sent anew (masks/hidden_key.c). */
 	if (after->topic[0] == '\0' || before->hidden_key || after->hidden_key)
 		return 0;
 	if (rehashed || (bits != 0 ? before->unmasked_values != after->unmasked_values : before->values != after->values))

@@ -43,17 +43,17 @@
 #include "sql/auto_join/withheld.h"
 #include "sql/ddl/command.h"
 #include "sql/ddl/ddl_notes.h"
-#include "sql/ddl/moved_masks.h"
+#include "sql/masks/masked.h"
+#include "sql/masks/masked_topics.h"
+#include "sql/masks/moved_masks.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/joining.h"
-#include "sql/tables/masked.h"
 #include "sql/tables/partition_by.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
 #include "sql/tables/sent.h"
 #include "sql/tables/table_rules.h"
 #include "sql/tables/tables.h"
-#include "sql/warnings/masked_topics.h"
 
 PG_FUNCTION_INFO_V1(tk_on_drop);
 PG_FUNCTION_INFO_V1(tk_on_alter);

@@ -68,14 +68,14 @@
 #include "sql/ddl/ddl_notes.h"
 #include "sql/ddl/drops.h"
 #include "sql/ddl/hooks.h"
-#include "sql/ddl/moved_masks.h"
 #include "sql/ddl/owners.h"
 #include "sql/ddl/republished.h"
 #include "sql/ddl/start_triggers.h"
+#include "sql/masks/masked_copies.h"
+#include "sql/masks/masked_topics.h"
+#include "sql/masks/moved_masks.h"
 #include "sql/produce/allowed.h"
 #include "sql/produce/key_secret.h"
-#include "sql/warnings/masked_copies.h"
-#include "sql/warnings/masked_topics.h"
 #include "sql/warnings/neighbours.h"
 
 /* A utility command, and how things were before it */

@@ -31,7 +31,7 @@
 #include "sql/auto_join/matching.h"
 #include "sql/ddl/description.h"
 #include "sql/ddl/republished.h"
-#include "sql/ddl/sent_columns.h"
+#include "sql/masks/sent_columns.h"
 #include "sql/warnings/topic_history.h"
 
 /* What a user's publication had before the transaction first altered it.  Tables are added as commands concern them. */

@@ -22,8 +22,8 @@
 #include "utils/syscache.h"
 
 #include "server/pg_compat.h"
+#include "sql/masks/masked.h"
 #include "sql/tables/column_lists.h"
-#include "sql/tables/masked.h"
 
 typedef struct Released
 {

@@ -29,11 +29,11 @@
 #include "server/table/table_key.h"
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/vacated.h"
+#include "sql/masks/masked.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/column_lists.h"
 #include "sql/tables/copy_selection.h"
 #include "sql/tables/filter.h"
-#include "sql/tables/masked.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/selection.h"
 

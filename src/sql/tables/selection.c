@@ -20,8 +20,8 @@
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/table/table_key.h"
+#include "sql/masks/masked.h"
 #include "sql/tables/filter_text.h"
-#include "sql/tables/masked.h"
 #include "sql/tables/selection.h"
 
 void

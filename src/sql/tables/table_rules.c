@@ -15,10 +15,10 @@
 #include "server/options/dated_options.h"
 #include "server/options/option_values.h"
 #include "server/table/column_masks.h"
+#include "sql/masks/masked.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/filter.h"
 #include "sql/tables/filter_text.h"
-#include "sql/tables/masked.h"
 #include "sql/tables/table_rules.h"
 
 const TkTableRule *

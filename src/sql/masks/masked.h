@@ -56,7 +56,7 @@ extern void tk_masks_change(Oid relid);
 
 /*
  * Says which columns stay masked by a relative when the table's options change like this.  If the table returns to the
- * pipeline, ddl/sent_columns.c has nothing to compare, so this also warns of the columns that lose their masks.
+ * pipeline, masks/sent_columns.c has nothing to compare, so this also warns of the columns that lose their masks.
  */
 extern void tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after, bool returns);
 

@@ -29,14 +29,14 @@
 #include "server/table/column_masks.h"
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
-#include "sql/ddl/moved_masks.h"
-#include "sql/ddl/ruled_names.h"
-#include "sql/ddl/sent_columns.h"
-#include "sql/tables/masked.h"
+#include "sql/masks/kept_hidden.h"
+#include "sql/masks/masked.h"
+#include "sql/masks/masked_topics.h"
+#include "sql/masks/moved_masks.h"
+#include "sql/masks/ruled_names.h"
+#include "sql/masks/sent_columns.h"
 #include "sql/tables/selection.h"
 #include "sql/tables/tables.h"
-#include "sql/warnings/kept_hidden.h"
-#include "sql/warnings/masked_topics.h"
 
 /* Lists of TkDefinition */
 typedef struct Pipelines

@@ -34,10 +34,10 @@
 #include "server/table/sending.h"
 #include "server/table/table_topic.h"
 #include "sql/ddl/command.h"
-#include "sql/tables/masked.h"
+#include "sql/masks/masked.h"
+#include "sql/masks/masked_copies.h"
+#include "sql/masks/masked_topics.h"
 #include "sql/tables/sent.h"
-#include "sql/warnings/masked_copies.h"
-#include "sql/warnings/masked_topics.h"
 
 /* A table that has a topic */
 typedef struct Sender
@@ -121,7 +121,7 @@ compare_column(const TkDefinition *d, const List *tables, char *column)
 			continue;
 		clear = lappend_oid(clear, table->relid);
 
-		/* If this very table has lost the mask, sql/tables/masked.c has warned already. */
+		/* If this very table has lost the mask, sql/masks/masked.c has warned already. */
 		if (!list_member_oid(masking, table->relid))
 			tk_warn_of_clear_column(d, table->relid, column,
 									psprintf("Until now this column was masked or left out in topic \"%s\".",

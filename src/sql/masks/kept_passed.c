@@ -11,8 +11,8 @@
 #include "server/options/option_values.h"
 #include "server/table/column_masks.h"
 #include "server/table/table_key.h"
-#include "sql/tables/masked.h"
-#include "sql/warnings/kept_hidden.h"
+#include "sql/masks/kept_hidden.h"
+#include "sql/masks/masked.h"
 
 /* If the table lacks such a column, a swap omits all its new columns in that one's place (auto_join/inherited.c). */
 void

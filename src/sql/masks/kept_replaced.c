@@ -9,8 +9,8 @@
 #include "server/options/dated_options.h"
 #include "server/options/option_values.h"
 #include "server/table/column_masks.h"
-#include "sql/tables/masked.h"
-#include "sql/warnings/kept_hidden.h"
+#include "sql/masks/kept_hidden.h"
+#include "sql/masks/masked.h"
 
 /* Returns the rule for a masked column if that rule hides at least as much as the mask.  Otherwise NULL. */
 static const TkColumnRule *

@@ -10,7 +10,7 @@
 #include "postgres.h"
 
 #include "records/change.h"
-#include "sql/ddl/masked_relatives.h"
+#include "sql/masks/masked_relatives.h"
 
 /* DDL has changed a table's shape.  Stores the allowed names that its key has lost, which new columns may take. */
 extern void tk_remember_former_key(const TkDefinition *d, const TkRelation *before, const TkRelation *after);

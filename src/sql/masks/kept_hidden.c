@@ -2,7 +2,7 @@
  * kept_hidden.c
  *	  Kept masks: DDL has turned the mask of a rule into a mask of the table.  The warning kept_hidden reports them.
  *
- * Decoding takes a kept mask for an ordinary one (sql/ddl/ruled_names.c).  The column kafka.pipeline_table.kept_hidden
+ * Decoding takes a kept mask for an ordinary one (sql/masks/ruled_names.c).  The column kafka.pipeline_table.kept_hidden
  * tells it from those that a user has set, also after a dismissal of the warning or a restore.
  *
  * A table has one warning for all its columns.  A user who dismisses the warning wants these columns to stay hidden, so
@@ -16,8 +16,8 @@
 #include "server/catalog/proposals.h"
 #include "server/catalog/warnings.h"
 #include "server/options/option_values.h"
-#include "sql/tables/masked.h"
-#include "sql/warnings/kept_hidden.h"
+#include "sql/masks/kept_hidden.h"
+#include "sql/masks/masked.h"
 
 #define KEPT_HIDDEN TK_WARNING_BIT(TK_WARNING_KEPT_HIDDEN)
 

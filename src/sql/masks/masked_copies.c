@@ -37,8 +37,8 @@
 #include "server/table/sending.h"
 #include "server/table/table_key.h"
 #include "sql/auto_join/wanted.h"
+#include "sql/masks/masked_copies.h"
 #include "sql/tables/sent.h"
-#include "sql/warnings/masked_copies.h"
 
 typedef struct ClearCopy
 {

@@ -20,10 +20,10 @@
 #include "server/options/option_values.h"
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
-#include "sql/ddl/masked_relatives.h"
-#include "sql/tables/masked.h"
+#include "sql/masks/kept_hidden.h"
+#include "sql/masks/masked.h"
+#include "sql/masks/masked_relatives.h"
 #include "sql/tables/table_rules.h"
-#include "sql/warnings/kept_hidden.h"
 
 Oid
 tk_find_judged_table(const TkDefinition *d, Oid relid)

@@ -3,7 +3,7 @@
  *	  The table option "mask": see masked.h.
  *
  * A mask belongs to the column and not to a publication, so that no publication can
- * go round it.  sql/ddl/moved_masks.c lets it follow DDL.
+ * go round it.  sql/masks/moved_masks.c lets it follow DDL.
  *
  * A table's masks stay in kafka.pipeline_table as long as the table exists, also if it
  * is no part of the pipeline.  They still hold for the tables above and below it, and
@@ -32,8 +32,8 @@
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
+#include "sql/masks/masked.h"
 #include "sql/tables/checks.h"
-#include "sql/tables/masked.h"
 #include "sql/tables/sent.h"
 
 /* A new mapping for the owner would hide the login in that for PUBLIC. */

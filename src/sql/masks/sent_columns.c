@@ -31,8 +31,8 @@
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
 #include "sql/ddl/column_events.h"
-#include "sql/ddl/ruled_names.h"
-#include "sql/ddl/sent_columns.h"
+#include "sql/masks/ruled_names.h"
+#include "sql/masks/sent_columns.h"
 #include "sql/warnings/topic_history.h"
 
 #define RULE_LOST TK_WARNING_BIT(TK_WARNING_RULE_LOST)
