@@ -13,7 +13,7 @@
 #include "relay/releases.h"
 #include "relay/source.h"
 #include "server/subtransaction.h"
-#include "sql/api/idle_options.h"
+#include "sql/check/idle_options.h"
 
 PG_FUNCTION_INFO_V1(tk_relay_finds_lost);
 

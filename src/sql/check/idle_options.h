@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-#include "sql/api/planned_pipeline.h"
+#include "sql/check/planned_pipeline.h"
 
 /* Adds a row "ok" with a hint for each.  To be called after the tables are planned and Kafka is asked.  Needs SPI. */
 extern void tk_advise_on_idle_options(const TkPlannedPipeline *pipeline);

@@ -12,7 +12,7 @@
 
 #include "server/runtime/process.h"
 #include "server/table/leaves.h"
-#include "sql/api/planned_keys.h"
+#include "sql/check/planned_keys.h"
 #include "sql/tables/tables.h"
 
 /* No more topics can be compared in the time. */

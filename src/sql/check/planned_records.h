@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-#include "sql/api/planned_pipeline.h"
+#include "sql/check/planned_pipeline.h"
 
 /* To be called when the pipeline's topics have what Kafka has answered, if it has. */
 extern void tk_plan_records_of_tables(const TkPlannedPipeline *pipeline);

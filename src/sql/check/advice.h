@@ -12,7 +12,7 @@
 #include "nodes/pg_list.h"
 
 #include "kafka/wire/kafka_survey.h"
-#include "sql/api/planned_pipeline.h"
+#include "sql/check/planned_pipeline.h"
 
 /* Needs SPI. */
 extern List *tk_advise_on_server(const TkPlannedPipeline *pipeline);

@@ -6,7 +6,7 @@
  */
 #include "postgres.h"
 
-#include "sql/api/check_report.h"
+#include "sql/check/check_report.h"
 
 TkReportRow *
 tk_report_row(TkCheckReport *report, const char *item, const char *state, const char *found, const char *hint)

@@ -23,8 +23,8 @@
 
 #include "server/catalog/catalog.h"
 #include "server/catalog/proposals.h"
-#include "sql/api/advice.h"
 #include "sql/api/cluster.h"
+#include "sql/check/advice.h"
 
 /* A row names at most so many topics or publications. */
 #define MAX_NAMED 10

@@ -8,7 +8,7 @@
 #include "postgres.h"
 
 #include "server/catalog/catalog.h"
-#include "sql/api/check_report.h"
+#include "sql/check/check_report.h"
 
 /*
  * Reports the table, or each of its partitions and sent children, if it has no identity and can have one.  Assumes

@@ -13,8 +13,8 @@
 #include "server/subtransaction.h"
 #include "server/table/identity.h"
 #include "server/table/relatives.h"
-#include "sql/api/planned_identities.h"
 #include "sql/auto_join/identity_choice.h"
+#include "sql/check/planned_identities.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
 

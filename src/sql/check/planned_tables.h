@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-#include "sql/api/planned_pipeline.h"
+#include "sql/check/planned_pipeline.h"
 
 /*
  * Reports each table, and fills the pipeline's lists.  given: the OIDs of the argument "tables".  Needs SPI.  The

@@ -8,7 +8,7 @@
 #include "postgres.h"
 
 #include "kafka/wire/kafka_survey.h"
-#include "sql/api/check_report.h"
+#include "sql/check/check_report.h"
 #include "sql/tables/sent.h"
 
 /* The topic that some tables would have */

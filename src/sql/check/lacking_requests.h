@@ -5,7 +5,7 @@
 #ifndef TK_LACKING_REQUESTS_H
 #define TK_LACKING_REQUESTS_H
 
-#include "sql/api/check_report.h"
+#include "sql/check/check_report.h"
 
 /* "lacks" has the bits of TkLack that any of the brokers has. */
 extern void tk_report_lacking_requests(TkCheckReport *report, unsigned lacks);

@@ -8,7 +8,7 @@
 #include "postgres.h"
 
 #include "kafka/wire/kafka_survey.h"
-#include "sql/api/lacking_requests.h"
+#include "sql/check/lacking_requests.h"
 
 typedef struct LackingRequest
 {
