@@ -15,7 +15,7 @@
 #include "emit/logical_message.h"
 #include "protocol/pipeline.h"
 #include "server/options/options.h"
-#include "server/passed_rows.h"
+#include "server/relayed/passed_rows.h"
 #include "server/runtime/wal_reader.h"
 
 static text * pattern = NULL;

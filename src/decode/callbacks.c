@@ -34,8 +34,8 @@
 #include "server/catalog/catalog.h"
 #include "server/failpoint.h"
 #include "server/oids.h"
-#include "server/passed_rows.h"
 #include "server/pg_compat.h"
+#include "server/relayed/passed_rows.h"
 #include "server/table/children.h"
 
 /*

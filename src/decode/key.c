@@ -17,7 +17,7 @@
 #include "protocol/pipeline.h"
 #include "records/format/key_loss.h"
 #include "server/catalog/proposals.h"
-#include "server/options/copy_options.h"
+#include "server/relayed/copy_options.h"
 #include "server/runtime/process.h"
 #include "server/table/table_shape.h"
 

@@ -33,7 +33,7 @@
 #include "protocol/pipeline.h"
 #include "records/envelope/encode_row.h"
 #include "server/catalog/catalog.h"
-#include "server/passed_rows.h"
+#include "server/relayed/passed_rows.h"
 #include "server/runtime/stats.h"
 
 #define MEMORY_MAX ((Size) 64 * 1024 * 1024)

@@ -9,7 +9,7 @@
 
 #include "replication/logical.h"
 
-#include "server/passed_rows.h"
+#include "server/relayed/passed_rows.h"
 
 /* PostgreSQL has just queued the record's message, whose head and rest these are.  Replaces it by its change. */
 extern void tk_queue_passed_change(LogicalDecodingContext *ctx, const TkPassedHead * head, StringInfo rest);

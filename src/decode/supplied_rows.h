@@ -9,7 +9,7 @@
 
 #include "replication/reorderbuffer.h"
 
-#include "server/passed_rows.h"
+#include "server/relayed/passed_rows.h"
 
 /* Has the message, whose head and rest these are, supplied rows for another pipeline? */
 extern bool tk_is_supply_of_others(const TkPassedHead * head, StringInfoData rest);

@@ -12,7 +12,7 @@
 
 #include "decode/relation.h"
 #include "server/change_id.h"
-#include "server/relay_writes.h"
+#include "server/relayed/relay_writes.h"
 
 /* A change of a row as PostgreSQL has it, from the WAL or from a snapshot */
 typedef struct TkTuples

@@ -17,7 +17,7 @@
 #include "decode/wanted_rows.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
-#include "server/catalog/supplied.h"
+#include "server/relayed/supplied.h"
 
 #define MEMORY_MAX ((Size) 4 * 1024 * 1024)
 

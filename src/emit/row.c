@@ -28,7 +28,7 @@
 #include "records/envelope/encode_row.h"
 #include "records/format/key_loss.h"
 #include "server/catalog/proposals.h"
-#include "server/options/copy_options.h"
+#include "server/relayed/copy_options.h"
 #include "server/runtime/process.h"
 
 void

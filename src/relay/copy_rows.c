@@ -29,7 +29,7 @@
 #include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/pg_compat.h"
-#include "server/relay_writes.h"
+#include "server/relayed/relay_writes.h"
 
 PG_FUNCTION_INFO_V1(tk_relay_find_key_index);
 

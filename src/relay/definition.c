@@ -13,8 +13,8 @@
 #include "relay/definition.h"
 #include "relay/rows.h"
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
 #include "server/runtime/process.h"
 
 TkRelay *

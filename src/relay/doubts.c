@@ -17,8 +17,8 @@
 #include "relay/watch.h"
 #include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
-#include "server/catalog/supplied.h"
 #include "server/failpoint.h"
+#include "server/relayed/supplied.h"
 #include "server/runtime/table_changes.h"
 
 /* A table that DDL has locked or changed is tried again soon, and one that has failed later. */

@@ -9,7 +9,7 @@
 
 #include "relay/definition.h"
 #include "relay/entry.h"
-#include "server/catalog/handover.h"
+#include "server/relayed/handover.h"
 
 /* What kafka.relays says while the relay relies on its disk */
 extern const TkRelayTrouble tk_disk_matters;

@@ -13,9 +13,9 @@
 #include "relay/subscription.h"
 #include "relay/supply/old_rows.h"
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/rows.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
 
 static ProcessUtility_hook_type previous_hook = NULL;
 

@@ -23,8 +23,8 @@
 #include "relay/tap/apply_limit.h"
 #include "relay/watch.h"
 #include "relay/whole_tables.h"
-#include "server/catalog/relay_copies.h"
 #include "server/failpoint.h"
+#include "server/relayed/relay_copies.h"
 #include "server/runtime/clock.h"
 #include "server/subtransaction.h"
 

@@ -13,7 +13,7 @@
 #include "records/message.h"
 #include "server/logical_messages.h"
 #include "server/options/patterns.h"
-#include "server/relay_writes.h"
+#include "server/relayed/relay_writes.h"
 #include "server/runtime/clock.h"
 
 bool

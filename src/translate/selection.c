@@ -13,11 +13,11 @@
 #include "utils/fmgrprotos.h"
 
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/statement.h"
-#include "server/catalog/supplied.h"
 #include "server/options/options.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
+#include "server/relayed/supplied.h"
 #include "sql/tables/checks.h"
 #include "translate/json_text.h"
 #include "translate/steps.h"

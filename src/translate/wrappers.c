@@ -12,7 +12,7 @@
 #include "utils/json.h"
 #include "utils/lsyscache.h"
 
-#include "server/catalog/relay_copies.h"
+#include "server/relayed/relay_copies.h"
 #include "translate/wrappers.h"
 
 typedef struct Listed

@@ -21,9 +21,9 @@
 #include "utils/timestamp.h"
 
 #include "server/catalog/kept_keys.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
+#include "server/relayed/relay_copies.h"
 #include "server/table/relatives.h"
 #include "server/table/table_topic.h"
 #include "verify/repair_plan.h"

@@ -20,11 +20,11 @@
 
 #include "protocol/pipeline.h"
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warnings.h"
 #include "server/failpoint.h"
 #include "server/oids.h"
+#include "server/relayed/relay_copies.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/entries.h"
 #include "server/runtime/repairer.h"

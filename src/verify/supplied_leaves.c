@@ -11,7 +11,7 @@
 #include "utils/memutils.h"
 
 #include "protocol/pipeline.h"
-#include "server/runtime/source_scan.h"
+#include "server/relayed/source_scan.h"
 #include "server/runtime/verify_progress.h"
 #include "verify/edited.h"
 #include "verify/group.h"

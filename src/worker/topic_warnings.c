@@ -14,8 +14,8 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
-#include "server/catalog/supplied.h"
 #include "server/catalog/warnings.h"
+#include "server/relayed/supplied.h"
 #include "sql/api/cluster.h"
 #include "sql/ddl/shapes.h"
 #include "worker/topic_warnings.h"

@@ -10,11 +10,11 @@
 #include "decode/copies.h"
 #include "emit/topics.h"
 #include "protocol/outside.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/statement.h"
 #include "server/catalog/unfinished.h"
 #include "server/catalog/warnings.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
 #include "server/runtime/table_changes.h"
 #include "worker/pending_repairs.h"
 

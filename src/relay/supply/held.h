@@ -8,8 +8,8 @@
 #include "postgres.h"
 
 #include "relay/ranges/reads.h"
-#include "server/catalog/supplied.h"
-#include "server/passed_rows.h"
+#include "server/relayed/passed_rows.h"
+#include "server/relayed/supplied.h"
 
 typedef struct TkHeldRows
 {

@@ -16,8 +16,8 @@
 
 #include "relay/supply/old_rows.h"
 #include "server/catalog/catalog.h"
-#include "server/catalog/relay_copies.h"
-#include "server/catalog/supplied.h"
+#include "server/relayed/relay_copies.h"
+#include "server/relayed/supplied.h"
 #include "server/table/relatives.h"
 
 PG_FUNCTION_INFO_V1(tk_relay_propose_storing);

@@ -27,9 +27,9 @@
 #include "relay/waits.h"
 #include "server/catalog/catalog.h"
 #include "server/failpoint.h"
+#include "server/relayed/source_scan.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/read_rate.h"
-#include "server/runtime/source_scan.h"
 #include "server/subtransaction.h"
 
 #define MOST_BYTES (4 * 1024 * 1024)

@@ -24,8 +24,8 @@
 #include "relay/supply/lost_values.h"
 #include "relay/supply/stored_rows.h"
 #include "relay/trouble.h"
-#include "server/catalog/supplied.h"
-#include "server/passed_rows.h"
+#include "server/relayed/passed_rows.h"
+#include "server/relayed/supplied.h"
 #include "server/subtransaction.h"
 
 #define STEP_BYTES (4 * 1024 * 1024)

@@ -13,7 +13,7 @@
 #include "relay/supply/automatic.h"
 #include "relay/supply/unstored_doubts.h"
 #include "relay/watch.h"
-#include "server/catalog/supplied.h"
+#include "server/relayed/supplied.h"
 #include "server/subtransaction.h"
 #include "server/table/relatives.h"
 #include "sql/tables/sent.h"

@@ -21,7 +21,7 @@
 #include "relay/tap/relations.h"
 #include "relay/tap/upstream.h"
 #include "server/failpoint.h"
-#include "server/passed_rows.h"
+#include "server/relayed/passed_rows.h"
 
 typedef struct Input
 {

@@ -21,8 +21,8 @@
 #include "relay/tap/streamed.h"
 #include "relay/tap/upstream.h"
 #include "server/catalog/catalog.h"
-#include "server/catalog/handover.h"
 #include "server/pg_compat.h"
+#include "server/relayed/handover.h"
 #include "server/runtime/clock.h"
 #include "worker/standbys.h"
 

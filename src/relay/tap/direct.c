@@ -39,7 +39,7 @@
 #include "relay/tap/relations.h"
 #include "relay/tap/upstream.h"
 #include "server/pg_compat.h"
-#include "server/relay_writes.h"
+#include "server/relayed/relay_writes.h"
 
 #define INDEX_PREFIX "hash_"
 #define NO_INDEX (-1)

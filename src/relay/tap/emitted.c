@@ -22,7 +22,7 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
 #include "server/invalidation.h"
-#include "server/passed_rows.h"
+#include "server/relayed/passed_rows.h"
 #include "server/runtime/clock.h"
 
 /* A pipeline that is dropped or restored sends no invalidation. */

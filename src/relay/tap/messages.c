@@ -31,7 +31,7 @@
 #include "relay/tap/reports.h"
 #include "relay/tap/start.h"
 #include "relay/tap/upstream.h"
-#include "server/relay_writes.h"
+#include "server/relayed/relay_writes.h"
 #include "server/runtime/clock.h"
 
 #define DESCRIPTIONS "\"descriptions\""

@@ -22,7 +22,7 @@
 #include "relay/tap/reports.h"
 #include "relay/tap/start.h"
 #include "relay/tap/upstream.h"
-#include "server/catalog/relay_copies.h"
+#include "server/relayed/relay_copies.h"
 #include "server/subtransaction.h"
 
 /* Bounds of wal_receiver_timeout, and its value if it is switched off */

@@ -19,7 +19,7 @@
 #include "relay/tap/start.h"
 #include "relay/tap/tap.h"
 #include "relay/tap/upstream.h"
-#include "server/catalog/relay_copies.h"
+#include "server/relayed/relay_copies.h"
 
 static WalReceiverFunctionsType tapped;
 

@@ -15,10 +15,10 @@
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/statement.h"
 #include "server/oids.h"
+#include "server/relayed/relay_copies.h"
 #include "server/runtime/table_changes.h"
 #include "server/table/leaves.h"
 

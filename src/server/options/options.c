@@ -11,10 +11,10 @@
 
 #include "miscadmin.h"
 
-#include "server/catalog/relay_copies.h"
 #include "server/options/option_reader.h"
 #include "server/options/options.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
 #include "server/runtime/permit.h"
 
 const char *const tk_operation_names[TK_OPERATIONS] = {"insert", "update", "delete", "truncate"};

@@ -60,11 +60,11 @@
 #include "utils/wait_event.h"
 
 #include "server/catalog/catalog.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/removal.h"
 #include "server/catalog/scout.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
 #include "server/runtime/holdups.h"
 #include "server/runtime/launcher.h"
 #include "server/runtime/permit.h"

@@ -15,8 +15,8 @@
 #include "access/transam.h"
 #include "storage/itemptr.h"
 
-#include "server/catalog/supplied.h"
 #include "server/change_id.h"
+#include "server/relayed/supplied.h"
 #include "server/runtime/registry.h"
 
 /* The most keys and rows of one call.  Keys hold the pipeline up, and each call costs a checkpoint. */

@@ -17,10 +17,10 @@
 #include "utils/builtins.h"
 #include "utils/pg_lsn.h"
 
-#include "server/catalog/handover.h"
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
 #include "server/oids.h"
+#include "server/relayed/handover.h"
+#include "server/relayed/relay_copies.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/process.h"
 #include "server/runtime/subscriptions.h"

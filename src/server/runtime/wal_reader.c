@@ -18,7 +18,7 @@
 
 #include "records/message.h"
 #include "server/pg_compat.h"
-#include "server/relay_writes.h"
+#include "server/relayed/relay_writes.h"
 #include "server/runtime/wal_reader.h"
 
 /* If a large record makes the reader's buffer grow beyond this, its memory is given back. */

@@ -16,10 +16,10 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
-#include "server/catalog/relay_copies.h"
 #include "server/oids.h"
 #include "server/options/dated_options.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
 #include "server/table/column_masks.h"
 #include "server/table/generated_columns.h"
 #include "server/table/relatives.h"

@@ -33,11 +33,11 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
-#include "server/catalog/handover.h"
 #include "server/catalog/members.h"
 #include "server/catalog/removal.h"
 #include "server/catalog/scout.h"
 #include "server/pg_compat.h"
+#include "server/relayed/handover.h"
 #include "server/runtime/entries.h"
 #include "server/runtime/holdups.h"
 #include "server/runtime/permit.h"

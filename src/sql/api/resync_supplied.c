@@ -22,7 +22,7 @@
 #include "utils/rls.h"
 #include "utils/snapmgr.h"
 
-#include "server/runtime/source_scan.h"
+#include "server/relayed/source_scan.h"
 #include "server/table/relatives.h"
 #include "sql/api/functions.h"
 #include "sql/api/resync_supplied.h"

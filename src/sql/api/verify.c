@@ -19,11 +19,11 @@
 #include "utils/timestamp.h"
 
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/warning_hints.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/process.h"
 #include "server/runtime/subscriptions.h"

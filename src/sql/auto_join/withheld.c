@@ -32,11 +32,11 @@
 
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/auto_join/wanted.h"

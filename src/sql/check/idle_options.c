@@ -19,10 +19,10 @@
 
 #include "server/catalog/members.h"
 #include "server/catalog/proposals.h"
-#include "server/catalog/relay_copies.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
 #include "server/runtime/process.h"
 #include "server/subtransaction.h"
 #include "server/table/column_masks.h"

@@ -9,7 +9,7 @@
 #include "catalog/pg_class.h"
 #include "utils/lsyscache.h"
 
-#include "server/catalog/relay_copies.h"
+#include "server/relayed/relay_copies.h"
 #include "server/subtransaction.h"
 #include "server/table/identity.h"
 #include "server/table/relatives.h"

@@ -13,8 +13,8 @@
 #include "utils/rel.h"
 
 #include "records/envelope/encode_row.h"
-#include "server/catalog/relay_copies.h"
 #include "server/oids.h"
+#include "server/relayed/relay_copies.h"
 #include "server/runtime/process.h"
 #include "server/subtransaction.h"
 #include "server/table/field_names.h"

@@ -18,9 +18,9 @@
 #include "utils/lsyscache.h"
 
 #include "records/route.h"
-#include "server/catalog/relay_copies.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
+#include "server/relayed/relay_copies.h"
 #include "server/runtime/subscriptions.h"
 #include "server/subtransaction.h"
 #include "server/table/children.h"

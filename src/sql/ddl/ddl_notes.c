@@ -30,12 +30,12 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/gate.h"
-#include "server/catalog/handover.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
+#include "server/relayed/handover.h"
 #include "server/subtransaction.h"
 #include "server/table/relatives.h"
 #include "server/table/types.h"

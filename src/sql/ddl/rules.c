@@ -15,11 +15,11 @@
 
 #include "utils/builtins.h"
 
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/snapshot_state.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
+#include "server/relayed/relay_copies.h"
 #include "server/table/table_topic.h"
 #include "sql/ddl/rules.h"
 #include "sql/tables/checks.h"

@@ -29,11 +29,11 @@
 #include "utils/rel.h"
 
 #include "server/catalog/journal.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/warning_kinds.h"
 #include "server/oids.h"
 #include "server/options/dated_options.h"
 #include "server/options/option_values.h"
+#include "server/relayed/relay_copies.h"
 #include "server/table/column_masks.h"
 #include "server/table/relatives.h"
 #include "server/table/sending.h"

@@ -40,7 +40,7 @@
 #include "utils/lsyscache.h"
 
 #include "server/catalog/catalog.h"
-#include "server/catalog/relay_copies.h"
+#include "server/relayed/relay_copies.h"
 #include "sql/tables/filter.h"
 
 typedef struct Source

@@ -20,10 +20,10 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/catalog.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/statement.h"
-#include "server/catalog/supplied.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
+#include "server/relayed/supplied.h"
 #include "server/table/identity.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"

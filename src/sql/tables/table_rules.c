@@ -11,9 +11,9 @@
 
 #include "utils/lsyscache.h"
 
-#include "server/options/copy_options.h"
 #include "server/options/dated_options.h"
 #include "server/options/option_values.h"
+#include "server/relayed/copy_options.h"
 #include "server/table/column_masks.h"
 #include "sql/masks/masked.h"
 #include "sql/tables/checks.h"

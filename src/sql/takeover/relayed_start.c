@@ -11,9 +11,9 @@
 #include "utils/lsyscache.h"
 
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/statement.h"
 #include "server/options/options.h"
+#include "server/relayed/relay_copies.h"
 #include "sql/takeover/relayed_start.h"
 
 bool

@@ -9,8 +9,8 @@
 #include "utils/fmgroids.h"
 
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/warnings.h"
+#include "server/relayed/relay_copies.h"
 #include "server/runtime/wal_reader.h"
 #include "sql/tables/checks.h"
 #include "sql/takeover/connector_offset.h"

@@ -16,7 +16,7 @@
 
 #include "kafka/wire/kafka_survey.h"
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
+#include "server/relayed/relay_copies.h"
 #include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
 #include "server/table/leaves.h"

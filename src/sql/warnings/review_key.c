@@ -22,9 +22,9 @@
 #include "utils/rel.h"
 
 #include "server/catalog/proposals.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/warning_hints.h"
 #include "server/options/option_values.h"
+#include "server/relayed/relay_copies.h"
 #include "server/table/identity.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"

@@ -17,8 +17,8 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/warning_hints.h"
+#include "server/relayed/relay_copies.h"
 #include "sql/warnings/review.h"
 
 static bool

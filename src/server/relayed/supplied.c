@@ -16,9 +16,9 @@
 
 #include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/rows.h"
-#include "server/catalog/supplied.h"
+#include "server/relayed/relay_copies.h"
+#include "server/relayed/supplied.h"
 #include "server/runtime/wal_reader.h"
 #include "server/table/relatives.h"
 

@@ -5,7 +5,7 @@
 #include "postgres.h"
 
 #include "server/catalog/catalog.h"
-#include "server/runtime/source_scan.h"
+#include "server/relayed/source_scan.h"
 
 const TkSourceScanner *tk_source_scanner = NULL;
 

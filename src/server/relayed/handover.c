@@ -10,10 +10,10 @@
 #include "executor/spi.h"
 #include "utils/builtins.h"
 
-#include "server/catalog/handover.h"
 #include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/statement.h"
+#include "server/relayed/handover.h"
 
 TkNotesState (*tk_relay_notes_hook) (int64 since_us) = NULL;
 uint32		(*tk_relay_accepted_hook) (void) = NULL;

@@ -17,8 +17,8 @@
 #include "replication/origin.h"
 #include "utils/rel.h"
 
-#include "server/passed_rows.h"
 #include "server/pg_compat.h"
+#include "server/relayed/passed_rows.h"
 
 /* Old and new row must fit into one WAL record of 1 GB. */
 #define ROW_MAX ((Size) 400 * 1024 * 1024)

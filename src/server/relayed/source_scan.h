@@ -10,7 +10,7 @@
 
 #include "postgres.h"
 
-#include "server/catalog/supplied.h"
+#include "server/relayed/supplied.h"
 
 typedef struct TkSourceScan
 {

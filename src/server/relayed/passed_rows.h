@@ -15,7 +15,7 @@
 #include "utils/relcache.h"
 
 #include "server/logical_messages.h"
-#include "server/relay_writes.h"
+#include "server/relayed/relay_writes.h"
 
 #define TK_PASSED_PREFIX "tk"
 

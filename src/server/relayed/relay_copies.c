@@ -17,9 +17,9 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/statement.h"
+#include "server/relayed/relay_copies.h"
 
 bool		(*tk_relay_scout_hook) (void) = NULL;
 void		(*tk_relay_verify_hook) (Oid table) = NULL;

@@ -24,10 +24,10 @@
 #include "utils/snapmgr.h"
 
 #include "server/catalog/members.h"
-#include "server/catalog/relay_copies.h"
-#include "server/options/copy_options.h"
 #include "server/options/dated_options.h"
 #include "server/options/option_values.h"
+#include "server/relayed/copy_options.h"
+#include "server/relayed/relay_copies.h"
 #include "server/table/table_key.h"
 
 typedef struct Copy
