@@ -14,7 +14,7 @@ endif
 
 MODULE_big = transactional_kafka
 EXTENSION = transactional_kafka
-DATA = $(wildcard transactional_kafka--*.sql)
+DATA = $(wildcard sql/scripts/transactional_kafka--*.sql)
 C_FILES := $(sort $(wildcard src/*.c src/*/*.c src/*/*/*.c))
 H_FILES := $(wildcard src/*.h src/*/*.h src/*/*/*.h)
 OBJS = $(C_FILES:.c=.o)

@@ -29,7 +29,7 @@ SQL
 	return <<"HEAD" . $dump =~ s/\n{3,}/\n\n/gr =~ s/\n+\z/\n/r;
 -- The objects of a new CREATE EXTENSION transactional_kafka, as pg_dump of PostgreSQL $major shows them.
 --
--- This file is for reading, and is never run. The scripts transactional_kafka--*.sql create the objects, and their
+-- This file is for reading, and is never run. The scripts in sql/scripts create the objects, and their
 -- comments explain them. After a change of the newest script, "make schema" writes this file anew.
 HEAD
 }
