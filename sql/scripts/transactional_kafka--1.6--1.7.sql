@@ -41,6 +41,16 @@ ALTER TABLE kafka.relay_comparison ADD trust integer;
 ALTER TABLE kafka.relay_table ADD is_automatic boolean NOT NULL DEFAULT false,
 	ADD is_too_large boolean NOT NULL DEFAULT false, ADD source_bytes bigint;
 
+-- The four modes of a copy (src/relay/supply/modes.h).  Any of them goes with either value of "is_stored".
+ALTER TABLE kafka.relay_table ADD CONSTRAINT relay_table_mode
+	CHECK (CASE WHEN keeps_rows THEN is_supplied = is_switching ELSE is_supplied END);
+
+CREATE FUNCTION kafka.relay_set_mode(copies oid[], is_stored boolean DEFAULT NULL, mode text DEFAULT NULL) RETURNS void
+AS 'MODULE_PATHNAME', 'tk_relay_set_mode' LANGUAGE C;
+COMMENT ON FUNCTION kafka.relay_set_mode(oid[], boolean, text) IS
+'internal: sets whether copies are to be stored, and their mode';
+REVOKE ALL ON FUNCTION kafka.relay_set_mode(oid[], boolean, text) FROM PUBLIC;
+
 -- A backlog of wanted rows shows too.  A few rows are always on their way, and don't count.
 CREATE OR REPLACE VIEW kafka.relay_progress WITH (security_barrier) AS
 SELECT l.name AS relay, t."table",
@@ -121,12 +131,13 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	copy regclass;
 BEGIN
-	UPDATE kafka.relay_table SET is_stored = true, keeps_rows = true
-	WHERE is_automatic AND source_oid IN (
-		SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE is_current AND note ? 'old_rows');
-	UPDATE kafka.relay_table
-	SET adopted_shape = shapes -> source_oid::text, is_supplied = true, is_switching = is_stored, is_empty = false,
-		has_unseen_rows = true;
+	PERFORM kafka.relay_set_mode(array_agg("table"), stores, CASE WHEN stores THEN 'filling' ELSE 'unstored' END)
+	FROM (
+		SELECT "table", is_stored OR (is_automatic AND source_oid IN (
+			SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE is_current AND note ? 'old_rows')) IS TRUE
+		FROM kafka.relay_table) wanted ("table", stores)
+	GROUP BY stores;
+	UPDATE kafka.relay_table SET adopted_shape = shapes -> source_oid::text, is_empty = false, has_unseen_rows = true;
 	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"new": true}'
 	WHERE source_oid NOT IN (SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE note ->> 'is' = 'copy');
 	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"replaced": false}'
@@ -520,7 +531,8 @@ BEGIN
 		is_wanted := tree.is_needed OR (tree.lacks_ranges AND NOT is_large);
 		total := total + CASE WHEN is_wanted AND NOT tree.is_needed THEN tree.bytes ELSE 0 END;
 		CONTINUE WHEN (tree.has_stored, tree.are_stored, tree.was_large) = (is_wanted, is_wanted, is_large);
-		UPDATE kafka.relay_table SET is_stored = is_wanted, is_too_large = is_large WHERE "table" = ANY (tree.copies);
+		UPDATE kafka.relay_table SET is_too_large = is_large WHERE "table" = ANY (tree.copies);
+		PERFORM kafka.relay_set_mode(tree.copies, is_stored => is_wanted);
 		IF is_large THEN
 			RAISE LOG 'relay "%" does not store table %, because the tables without ranges would exceed %',
 				(SELECT name FROM kafka.relay), tree.root, pg_size_pretty(most_bytes);
@@ -1049,11 +1061,15 @@ CREATE OR REPLACE FUNCTION kafka.relay_follow_root(known kafka.relay_table, rece
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	mode record := kafka.relay_choose_first_mode(received);
+	tree regclass[];
 BEGIN
 	IF (known.is_stored, known.is_automatic) <> (mode.stores, mode.automatic) THEN
-		UPDATE kafka.relay_table t SET is_stored = mode.stores OR (t.is_stored AND kafka.relay_needs_old_rows(t)),
-			is_automatic = mode.automatic, is_too_large = is_too_large AND mode.automatic, source_bytes = NULL
-		WHERE "table" = ANY (ARRAY(SELECT relid FROM pg_partition_tree(known."table")));
+		tree := ARRAY(SELECT relid FROM pg_partition_tree(known."table"));
+		UPDATE kafka.relay_table
+		SET is_automatic = mode.automatic, is_too_large = is_too_large AND mode.automatic, source_bytes = NULL
+		WHERE "table" = ANY (tree);
+		PERFORM kafka.relay_set_mode(array_agg("table"), is_stored => mode.stores) FROM kafka.relay_table t
+		WHERE "table" = ANY (tree) AND is_stored <> mode.stores AND (mode.stores OR NOT kafka.relay_needs_old_rows(t));
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_root(kafka.relay_table, jsonb) IS 'internal: gives a partition its root''s mode';
@@ -1069,11 +1085,12 @@ BEGIN
 		is_first := t.is_automatic AND t.is_stored AND NOT t.filled AND t.doubt IS NOT NULL AND NOT t.is_switching
 			AND (t.is_empty OR NOT kafka.relay_is_outbox(t."table"));
 		UPDATE kafka.relay_table
-		SET keeps_rows = is_stored, is_supplied = NOT is_first, is_switching = NOT is_first, switched_at = NULL,
-			doubts = doubts + 1,
+		SET switched_at = NULL, doubts = doubts + 1,
 			is_empty = CASE WHEN is_supplied THEN is_empty ELSE pg_relation_size("table") = 0 IS TRUE END,
 			has_unseen_rows = is_supplied AND has_unseen_rows, failure = NULL, retry_at = NULL
 		WHERE "table" = t."table";
+		PERFORM kafka.relay_set_mode(ARRAY[t."table"],
+			mode => CASE WHEN is_first THEN 'stored' WHEN t.is_stored THEN 'filling' ELSE 'emptying' END);
 		PERFORM kafka.relay_refill(t."table") WHERE t.is_stored AND t.doubt IS NULL;
 		PERFORM kafka.relay_review(t."table") WHERE t.failure IS NOT NULL;
 	END LOOP;
@@ -1609,6 +1626,8 @@ CREATE OR REPLACE FUNCTION kafka.relay_set_store(wanted jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	is_auto boolean := kafka.relay_is_auto(wanted);
+	named regclass[];
+	unnamed regclass[];
 	needy regclass;
 BEGIN
 	IF wanted = (SELECT store FROM kafka.relay) THEN
@@ -1628,13 +1647,16 @@ BEGIN
 	UPDATE kafka.relay SET store = wanted;
 	WITH changed AS (
 		UPDATE kafka.relay_table t
-		SET is_stored = is_named OR (is_auto AND t.is_stored), is_automatic = is_auto AND NOT is_named,
-			is_too_large = false, source_bytes = NULL
+		SET is_automatic = is_auto AND NOT is_named, is_too_large = false, source_bytes = NULL
 		FROM kafka.relay_table root, kafka.relay_matches_store(wanted, root.description) is_named
 		WHERE root."table" = coalesce(pg_partition_root(t."table"), t."table")
 			AND (t.is_stored <> is_named OR t.is_automatic OR (is_auto AND NOT is_named))
-		RETURNING t."table", NOT t.is_stored AND kafka.relay_needs_old_rows(t) AS is_needy)
-	SELECT "table" INTO needy FROM changed WHERE is_needy ORDER BY 1;
+		RETURNING t."table", is_named)
+	SELECT array_agg("table") FILTER (WHERE is_named), array_agg("table") FILTER (WHERE NOT (is_named OR is_auto))
+	INTO named, unnamed FROM changed;
+	PERFORM kafka.relay_set_mode(named, is_stored => true), kafka.relay_set_mode(unnamed, is_stored => false);
+	SELECT "table" INTO needy FROM kafka.relay_table t
+	WHERE ("table" = ANY (unnamed) OR is_automatic) AND NOT is_stored AND kafka.relay_needs_old_rows(t) ORDER BY 1;
 	IF FOUND THEN
 		RAISE 'the relay must store table %', needy USING ERRCODE = 'object_not_in_prerequisite_state',
 			DETAIL = 'Its copy has REPLICA IDENTITY FULL, for old values that the source does not log.',
@@ -1652,6 +1674,8 @@ DECLARE
 	named_table text;
 	misfits regclass[];
 	emptied regclass[] := '{}';
+	stores boolean;
+	automatic boolean;
 BEGIN
 	IF NOT is_new THEN
 		PERFORM kafka.relay_follow_name('TABLE', (SELECT reltype FROM pg_class WHERE oid = known."table"), received);
@@ -1665,13 +1689,15 @@ BEGIN
 	LOOP
 		BEGIN
 			IF is_new THEN
-				INSERT INTO kafka.relay_table
-					("table", source_oid, is_automatic, is_stored, keeps_rows, is_supplied, is_empty, filled)
-				SELECT kafka.relay_create_table(received), (received ->> 'oid')::oid,
-					m.automatic, m.stores, m.stores, NOT m.stores, true,
-					received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle
-				FROM kafka.relay_choose_first_mode(received) m
+				SELECT * INTO stores, automatic FROM kafka.relay_choose_first_mode(received);
+				INSERT INTO kafka.relay_table ("table", source_oid, is_automatic, is_empty, filled)
+				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid, automatic, true,
+					received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
 				RETURNING * INTO known;
+				IF NOT stores THEN
+					PERFORM kafka.relay_set_mode(ARRAY[known."table"], false, 'unstored');
+					SELECT * INTO known FROM kafka.relay_table WHERE "table" = known."table";
+				END IF;
 			END IF;
 			PERFORM kafka.relay_alter_table(known."table", known.description, received);
 			EXIT;

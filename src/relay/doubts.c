@@ -13,6 +13,7 @@
 #include "relay/doubts.h"
 #include "relay/first_rows.h"
 #include "relay/supply/automatic.h"
+#include "relay/supply/modes.h"
 #include "relay/trouble.h"
 #include "relay/watch.h"
 #include "server/catalog/catalog.h"
@@ -140,14 +141,6 @@ tk_clear_doubt(const TkDoubt *doubt, const char *file)
 						  TK_ARGS(doubt->copy_oid, doubt->count, file)).nrows > 0;
 }
 
-/* A meeting fills a copy by a rewrite, which every snapshot notices.  So the pipelines can use that copy at once. */
-static void
-end_supply(const TkDoubt *doubt)
-{
-	(void) tk_relay_query("UPDATE kafka.relay_table SET is_supplied = false, is_switching = false "
-						  "WHERE \"table\" = $1::oid", TK_ARGS(doubt->copy_oid));
-}
-
 /* The first report needs the row in kafka.relay_range.  With that row the second one would ask for another snapshot. */
 bool
 tk_settle_doubt(const TkDoubt *doubt, const char *file, int64 rows)
@@ -159,7 +152,10 @@ tk_settle_doubt(const TkDoubt *doubt, const char *file, int64 rows)
 	if (!tk_is_supplied(relid))
 		tk_report_mended_copy(relid, doubt->difference, doubt->first, doubt->lost, doubt->why);
 	else if (file != NULL)
-		end_supply(doubt);
+	{
+		/* A meeting fills a copy by a rewrite, which every snapshot notices.  So pipelines can use the copy at once. */
+		tk_set_copy_mode(relid, TK_MODE_STORED);
+	}
 	if (doubt->first)
 		tk_spare_noted_rows(relid);
 	if (OidIsValid(tk_own_table("relay_range")))

@@ -19,12 +19,13 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	copy regclass;
 BEGIN
-	UPDATE kafka.relay_table SET is_stored = true, keeps_rows = true
-	WHERE is_automatic AND source_oid IN (
-		SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE is_current AND note ? 'old_rows');
-	UPDATE kafka.relay_table
-	SET adopted_shape = shapes -> source_oid::text, is_supplied = true, is_switching = is_stored, is_empty = false,
-		has_unseen_rows = true;
+	PERFORM kafka.relay_set_mode(array_agg("table"), stores, CASE WHEN stores THEN 'filling' ELSE 'unstored' END)
+	FROM (
+		SELECT "table", is_stored OR (is_automatic AND source_oid IN (
+			SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE is_current AND note ? 'old_rows')) IS TRUE
+		FROM kafka.relay_table) wanted ("table", stores)
+	GROUP BY stores;
+	UPDATE kafka.relay_table SET adopted_shape = shapes -> source_oid::text, is_empty = false, has_unseen_rows = true;
 	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"new": true}'
 	WHERE source_oid NOT IN (SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE note ->> 'is' = 'copy');
 	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"replaced": false}'

@@ -109,7 +109,8 @@ BEGIN
 		is_wanted := tree.is_needed OR (tree.lacks_ranges AND NOT is_large);
 		total := total + CASE WHEN is_wanted AND NOT tree.is_needed THEN tree.bytes ELSE 0 END;
 		CONTINUE WHEN (tree.has_stored, tree.are_stored, tree.was_large) = (is_wanted, is_wanted, is_large);
-		UPDATE kafka.relay_table SET is_stored = is_wanted, is_too_large = is_large WHERE "table" = ANY (tree.copies);
+		UPDATE kafka.relay_table SET is_too_large = is_large WHERE "table" = ANY (tree.copies);
+		PERFORM kafka.relay_set_mode(tree.copies, is_stored => is_wanted);
 		IF is_large THEN
 			RAISE LOG 'relay "%" does not store table %, because the tables without ranges would exceed %',
 				(SELECT name FROM kafka.relay), tree.root, pg_size_pretty(most_bytes);

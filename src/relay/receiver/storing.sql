@@ -1,8 +1,9 @@
 -- storing.sql
 --	  The option "store": which tables a relay stores, and the steps from one mode to the other.
 --
--- "is_stored" is what the option wants.  The apply worker lets "keeps_rows" follow at a heartbeat, which is between two
--- transactions, and after which the tap reads the modes again.  ../supply/switches.c takes the last step.
+-- "is_stored" is what the option wants.  The apply worker lets the mode (../supply/modes.h) follow at a heartbeat,
+-- which is between two transactions, and after which the tap reads the modes again.  ../supply/switches.c takes the
+-- last step.
 
 CREATE FUNCTION kafka.relay_matches_store(store jsonb, description jsonb) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -41,11 +42,15 @@ CREATE FUNCTION kafka.relay_follow_root(known kafka.relay_table, received jsonb)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	mode record := kafka.relay_choose_first_mode(received);
+	tree regclass[];
 BEGIN
 	IF (known.is_stored, known.is_automatic) <> (mode.stores, mode.automatic) THEN
-		UPDATE kafka.relay_table t SET is_stored = mode.stores OR (t.is_stored AND kafka.relay_needs_old_rows(t)),
-			is_automatic = mode.automatic, is_too_large = is_too_large AND mode.automatic, source_bytes = NULL
-		WHERE "table" = ANY (ARRAY(SELECT relid FROM pg_partition_tree(known."table")));
+		tree := ARRAY(SELECT relid FROM pg_partition_tree(known."table"));
+		UPDATE kafka.relay_table
+		SET is_automatic = mode.automatic, is_too_large = is_too_large AND mode.automatic, source_bytes = NULL
+		WHERE "table" = ANY (tree);
+		PERFORM kafka.relay_set_mode(array_agg("table"), is_stored => mode.stores) FROM kafka.relay_table t
+		WHERE "table" = ANY (tree) AND is_stored <> mode.stores AND (mode.stores OR NOT kafka.relay_needs_old_rows(t));
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_root(kafka.relay_table, jsonb) IS 'internal: gives a partition its root''s mode';
@@ -56,6 +61,8 @@ CREATE FUNCTION kafka.relay_set_store(wanted jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	is_auto boolean := kafka.relay_is_auto(wanted);
+	named regclass[];
+	unnamed regclass[];
 	needy regclass;
 BEGIN
 	IF wanted = (SELECT store FROM kafka.relay) THEN
@@ -75,13 +82,16 @@ BEGIN
 	UPDATE kafka.relay SET store = wanted;
 	WITH changed AS (
 		UPDATE kafka.relay_table t
-		SET is_stored = is_named OR (is_auto AND t.is_stored), is_automatic = is_auto AND NOT is_named,
-			is_too_large = false, source_bytes = NULL
+		SET is_automatic = is_auto AND NOT is_named, is_too_large = false, source_bytes = NULL
 		FROM kafka.relay_table root, kafka.relay_matches_store(wanted, root.description) is_named
 		WHERE root."table" = coalesce(pg_partition_root(t."table"), t."table")
 			AND (t.is_stored <> is_named OR t.is_automatic OR (is_auto AND NOT is_named))
-		RETURNING t."table", NOT t.is_stored AND kafka.relay_needs_old_rows(t) AS is_needy)
-	SELECT "table" INTO needy FROM changed WHERE is_needy ORDER BY 1;
+		RETURNING t."table", is_named)
+	SELECT array_agg("table") FILTER (WHERE is_named), array_agg("table") FILTER (WHERE NOT (is_named OR is_auto))
+	INTO named, unnamed FROM changed;
+	PERFORM kafka.relay_set_mode(named, is_stored => true), kafka.relay_set_mode(unnamed, is_stored => false);
+	SELECT "table" INTO needy FROM kafka.relay_table t
+	WHERE ("table" = ANY (unnamed) OR is_automatic) AND NOT is_stored AND kafka.relay_needs_old_rows(t) ORDER BY 1;
 	IF FOUND THEN
 		RAISE 'the relay must store table %', needy USING ERRCODE = 'object_not_in_prerequisite_state',
 			DETAIL = 'Its copy has REPLICA IDENTITY FULL, for old values that the source does not log.',
@@ -158,11 +168,12 @@ BEGIN
 		is_first := t.is_automatic AND t.is_stored AND NOT t.filled AND t.doubt IS NOT NULL AND NOT t.is_switching
 			AND (t.is_empty OR NOT kafka.relay_is_outbox(t."table"));
 		UPDATE kafka.relay_table
-		SET keeps_rows = is_stored, is_supplied = NOT is_first, is_switching = NOT is_first, switched_at = NULL,
-			doubts = doubts + 1,
+		SET switched_at = NULL, doubts = doubts + 1,
 			is_empty = CASE WHEN is_supplied THEN is_empty ELSE pg_relation_size("table") = 0 IS TRUE END,
 			has_unseen_rows = is_supplied AND has_unseen_rows, failure = NULL, retry_at = NULL
 		WHERE "table" = t."table";
+		PERFORM kafka.relay_set_mode(ARRAY[t."table"],
+			mode => CASE WHEN is_first THEN 'stored' WHEN t.is_stored THEN 'filling' ELSE 'emptying' END);
 		PERFORM kafka.relay_refill(t."table") WHERE t.is_stored AND t.doubt IS NULL;
 		PERFORM kafka.relay_review(t."table") WHERE t.failure IS NOT NULL;
 	END LOOP;

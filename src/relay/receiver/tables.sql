@@ -176,6 +176,8 @@ DECLARE
 	named_table text;
 	misfits regclass[];
 	emptied regclass[] := '{}';
+	stores boolean;
+	automatic boolean;
 BEGIN
 	IF NOT is_new THEN
 		PERFORM kafka.relay_follow_name('TABLE', (SELECT reltype FROM pg_class WHERE oid = known."table"), received);
@@ -189,13 +191,15 @@ BEGIN
 	LOOP
 		BEGIN
 			IF is_new THEN
-				INSERT INTO kafka.relay_table
-					("table", source_oid, is_automatic, is_stored, keeps_rows, is_supplied, is_empty, filled)
-				SELECT kafka.relay_create_table(received), (received ->> 'oid')::oid,
-					m.automatic, m.stores, m.stores, NOT m.stores, true,
-					received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle
-				FROM kafka.relay_choose_first_mode(received) m
+				SELECT * INTO stores, automatic FROM kafka.relay_choose_first_mode(received);
+				INSERT INTO kafka.relay_table ("table", source_oid, is_automatic, is_empty, filled)
+				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid, automatic, true,
+					received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
 				RETURNING * INTO known;
+				IF NOT stores THEN
+					PERFORM kafka.relay_set_mode(ARRAY[known."table"], false, 'unstored');
+					SELECT * INTO known FROM kafka.relay_table WHERE "table" = known."table";
+				END IF;
 			END IF;
 			PERFORM kafka.relay_alter_table(known."table", known.description, received);
 			EXIT;

@@ -9,6 +9,7 @@
 #include "postgres.h"
 
 #include "relay/rows.h"
+#include "relay/supply/modes.h"
 #include "relay/supply/switches.h"
 #include "relay/supply/wipe.h"
 #include "server/catalog/catalog.h"
@@ -53,16 +54,19 @@ static bool
 finish_switch(void *arg)
 {
 	char	  **due = (char **) arg;
+	bool		keeps_rows = due[2][0] == 't';
 
-	if (due[2][0] == 'f')
+	if (!keeps_rows)
 	{
 		(void) tk_relay_query("SELECT kafka.relay_discard_rows($1::oid)", TK_ARGS(due[0]));
 		tk_wipe_if_empty("relay_range");
 		tk_wipe_if_empty("relay_key");
 	}
-	return tk_relay_query("UPDATE kafka.relay_table SET is_switching = false, is_supplied = NOT keeps_rows "
-						  "WHERE \"table\" = $1::oid AND doubts = $2::bigint RETURNING true",
-						  TK_ARGS(due[0], due[1])).nrows > 0;
+	if (tk_relay_query("SELECT FROM kafka.relay_table WHERE \"table\" = $1::oid AND doubts = $2::bigint "
+					   "FOR NO KEY UPDATE", TK_ARGS(due[0], due[1])).nrows == 0)
+		return false;
+	tk_set_copy_mode(atooid(due[0]), keeps_rows ? TK_MODE_STORED : TK_MODE_UNSTORED);
+	return true;
 }
 
 bool
