@@ -14,9 +14,9 @@
 ##   make check-more         the other tests that run for each change, in 15 to 20 minutes
 ##   make unit               the unit tests of the pure parts only
 ##   make test_oversize      one unit test; those that need a Kafka broker run by "test/check unit NAME"
-##   make lint               clang-tidy (briefly; in depth in "make check-all"), shellcheck, perlcritic, ruff and mypy
-##   make indent             lays the C files out as pgindent does (pg-bsd-indent)
-##   make indent-check       only reports the files that this would change
+##   make lint               clang-tidy (briefly; in depth in "make check-all"), the layout of C files, shellcheck,
+##                           perlcritic, ruff and mypy
+##   make indent             lays the C files out as pgindent does, except for those of test/unlinted
 ##
 ## Longer tests
 ##   make check-all          both, with the files of test/long, permutations, soak and fuzz runs, fresh seeds and lint
@@ -83,7 +83,7 @@
 ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
 OWN_GOALS = check check-more check-all times quick lint cassert updates stored-records demo deb dist bench bounds \
 	matrix packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs \
-	simulate indent indent-check bench-short peers figures connectors frameworks applications neighbours citus \
+	simulate indent bench-short peers figures connectors frameworks applications neighbours citus \
 	container demo-relay old-libcurl relayed-scenarios operated-relay night year schema help $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
@@ -235,10 +235,7 @@ figures:
 	@test/bench/publish
 
 indent:
-	@test/indent $(C_FILES) $(H_FILES) test/unit/*.[ch] test/bench/*.c
-
-indent-check:
-	@test/indent --check $(C_FILES) $(H_FILES) test/unit/*.[ch] test/bench/*.c
+	@test/indent $$(ls $(C_FILES) $(H_FILES) test/unit/*.[ch] test/bench/*.c | grep -vxFf test/unlinted)
 
 # Unit tests: the files that know no server, with the sanitizers.  Each program prints "N passed, N failed" last.
 UNIT = build/unit

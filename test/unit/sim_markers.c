@@ -72,7 +72,7 @@ check_unstored_topics(void)
 {
 	for (int id = 0; id < IDS; id++)
 	{
-		const Coordinator *c = &sim.coordinators[id];
+		const		Coordinator *c = &sim.coordinators[id];
 
 		for (int i = 0; c->exists && i < PARTITIONS; i++)
 			if (i != PROGRESS_PARTITION && sim.partitions[i].producers[c->pid].omitted && !sim.catalog.topics[i] &&
@@ -162,7 +162,7 @@ tk_rpc_init(TkRpc *rpc, const char *name, int timeout_ms, const TkKafkaWait *wai
 			TkKafkaError *error)
 {
 	Request		r = {.api = API_INIT,.transactional_id = find_id(name),.timeout_ms = timeout_ms};
-	const Coordinator *c = &sim.coordinators[r.transactional_id];
+	const		Coordinator *c = &sim.coordinators[r.transactional_id];
 	int			code;
 
 	if (sim.low_timeout_limit && timeout_ms > sim.pipeline.transaction_timeout)
