@@ -22,7 +22,7 @@ static text * pattern = NULL;
 
 /* Takes the steps of PostgreSQL's logicalmsg_decode().  The record lies between "start" and "end". */
 static void
-queue_message(ReorderBuffer * reorder, const TkLogicalMessage *message, TransactionId xid, XLogRecPtr start,
+queue_message(ReorderBuffer *reorder, const TkLogicalMessage *message, TransactionId xid, XLogRecPtr start,
 			  XLogRecPtr end)
 {
 	SnapBuild  *builder = ((LogicalDecodingContext *) reorder->private_data)->snapshot_builder;

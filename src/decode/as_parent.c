@@ -17,7 +17,7 @@
 
 /* The tuple is always formed anew, because the two tables may have different values for columns that it lacks. */
 static HeapTuple
-convert_tuple(HeapTuple tuple, TupleDesc child, TupleDesc parent, const AttrMap * map)
+convert_tuple(HeapTuple tuple, TupleDesc child, TupleDesc parent, const AttrMap *map)
 {
 	Datum	   *values;
 	bool	   *nulls;
@@ -45,7 +45,7 @@ tk_convert_to_parent(TkTuples *tuples)
 	Relation	child = tuples->relation;
 	const TkTable *table = tk_get_table(child, tk_operation_bit(tuples->operation));
 	Relation	parent;
-	const		AttrMap *map;
+	const AttrMap *map;
 
 	if (child->rd_rel->relispartition || table->relation == NULL || table->relation->relid == table->relid)
 		return TK_NO_CHILD;

@@ -104,7 +104,7 @@ name_origin(RepOriginId origin)
 }
 
 static void
-begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn)
+begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN *txn)
 {
 	Assert(txn->final_lsn == ctx->reader->ReadRecPtr);
 	transaction.commit_lsn = transaction.lsn = txn->final_lsn;
@@ -119,7 +119,7 @@ begin_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn)
 }
 
 static void
-commit_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, XLogRecPtr commit_lsn)
+commit_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr commit_lsn)
 {
 	if (changes > 0)
 		TK_FAILPOINT(TRANSACTION_DECODED);
@@ -129,7 +129,7 @@ commit_transaction(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, XLogRecP
 }
 
 static inline bool
-has_origin(const ReorderBufferTXN * txn, const ReorderBufferChange * change)
+has_origin(const ReorderBufferTXN *txn, const ReorderBufferChange *change)
 {
 	return txn->origin_id != NO_ORIGIN || change->origin_id != NO_ORIGIN;
 }
@@ -139,13 +139,13 @@ has_origin(const ReorderBufferTXN * txn, const ReorderBufferChange * change)
  * replace a row of a snapshot, and because the messages of produce() are this server's own.
  */
 static inline bool
-has_unwanted_origin(const ReorderBufferTXN * txn, const ReorderBufferChange * change)
+has_unwanted_origin(const ReorderBufferTXN *txn, const ReorderBufferChange *change)
 {
 	return !tk_pipeline->options->any_origin && has_origin(txn, change);
 }
 
 static void
-change_row(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, Relation relation, ReorderBufferChange * change)
+change_row(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, Relation relation, ReorderBufferChange *change)
 {
 	bool		inserts = change->action == REORDER_BUFFER_CHANGE_INSERT;
 	bool		updates = change->action == REORDER_BUFFER_CHANGE_UPDATE;
@@ -194,8 +194,8 @@ warn_of_replicated_truncation(Relation relations[], int n)
 
 /* One statement is one change, however many tables it empties. */
 static void
-truncate_tables(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, int nrelations, Relation relations[],
-				ReorderBufferChange * change)
+truncate_tables(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, int nrelations, Relation relations[],
+				ReorderBufferChange *change)
 {
 	TkChangeId	id = assign_id('t', change->lsn);
 	List	   *truncated = NIL;
@@ -227,7 +227,7 @@ truncate_tables(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, int nrelati
 }
 
 static void
-receive_message(LogicalDecodingContext *ctx, ReorderBufferTXN * txn, XLogRecPtr lsn, bool transactional, const char *prefix,
+receive_message(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr lsn, bool transactional, const char *prefix,
 				Size size, const char *content)
 {
 	bool		has_our_prefix = strcmp(prefix, TK_MESSAGE_PREFIX) == 0;

@@ -87,7 +87,7 @@ note_commit_record(XLogReaderState *record, bool prepared)
 }
 
 static void
-note_running(const xl_running_xacts * list)
+note_running(const xl_running_xacts *list)
 {
 	oldest_xid = list->oldestRunningXid;
 
@@ -108,7 +108,7 @@ note_running(const xl_running_xacts * list)
 
 /* Only prepared transactions outlive a shutdown, and they write no more rows. */
 static void
-note_shutdown(const CheckPoint * checkpoint)
+note_shutdown(const CheckPoint *checkpoint)
 {
 	oldest_xid = next_xid = XidFromFullTransactionId(checkpoint->nextXid);
 }
@@ -152,7 +152,7 @@ tk_had_ended(TransactionId xid)
 }
 
 bool
-tk_invalidates_table(const xl_xact_parsed_commit * commit, Oid relid)
+tk_invalidates_table(const xl_xact_parsed_commit *commit, Oid relid)
 {
 	for (int i = 0; i < commit->nmsgs; i++)
 	{

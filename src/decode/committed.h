@@ -20,7 +20,7 @@ extern void tk_note_commits(XLogReaderState *record);
 extern bool tk_had_ended(TransactionId xid);
 
 /* Has the commit invalidated the cached descriptions of this table? */
-extern bool tk_invalidates_table(const xl_xact_parsed_commit * commit, Oid relid);
+extern bool tk_invalidates_table(const xl_xact_parsed_commit *commit, Oid relid);
 
 /*
  * A relayed transaction has the end of the source's commit as its origin_lsn.  Returns up to which such position a

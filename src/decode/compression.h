@@ -32,7 +32,7 @@ tk_is_moving_delete(XLogReaderState *record)
 
 /* A change has no field for that.  This one is true for all other deletes, and they have no TOAST chunks to clear. */
 static inline void
-tk_mark_moving_delete(ReorderBufferChange * change)
+tk_mark_moving_delete(ReorderBufferChange *change)
 {
 	Assert(change->action == REORDER_BUFFER_CHANGE_DELETE && change->data.tp.clear_toast_afterwards);
 	change->data.tp.clear_toast_afterwards = false;
@@ -40,7 +40,7 @@ tk_mark_moving_delete(ReorderBufferChange * change)
 
 /* A quick test that most changes fail. */
 static inline bool
-tk_may_be_move(const ReorderBufferChange * change)
+tk_may_be_move(const ReorderBufferChange *change)
 {
 	if (change->action == REORDER_BUFFER_CHANGE_DELETE)
 		return tk_open_markers > 0 || !change->data.tp.clear_toast_afterwards;

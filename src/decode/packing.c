@@ -90,7 +90,7 @@ typedef struct Entry
 } Entry;
 
 static inline bool
-is_anchor(const ReorderBufferChange * change)
+is_anchor(const ReorderBufferChange *change)
 {
 	return change->action == REORDER_BUFFER_CHANGE_INTERNAL_COMMAND_ID && change->data.command_id == FirstCommandId &&
 		change->origin_id == ANCHOR_MARK;
@@ -98,7 +98,7 @@ is_anchor(const ReorderBufferChange * change)
 
 /* Returns the pack at the end of the transaction's queue, or NULL if there is none in memory. */
 static inline ReorderBufferChange *
-find_open_pack(ReorderBufferTXN * top)
+find_open_pack(ReorderBufferTXN *top)
 {
 	ReorderBufferChange *anchor;
 	ReorderBufferChange *pack;
@@ -117,7 +117,7 @@ find_open_pack(ReorderBufferTXN * top)
 
 /* Queues an empty pack.  Returns NULL if PostgreSQL discards it, because it knows that the transaction has aborted. */
 static ReorderBufferChange *
-open_pack(ReorderBuffer * reorder, ReorderBufferTXN * top, XLogRecPtr lsn)
+open_pack(ReorderBuffer *reorder, ReorderBufferTXN *top, XLogRecPtr lsn)
 {
 	PackHeader	header = {top, sizeof(PackHeader)};
 	uint64		before = top->nentries_mem;
@@ -135,7 +135,7 @@ open_pack(ReorderBuffer * reorder, ReorderBufferTXN * top, XLogRecPtr lsn)
 
 /* Adds room for an entry to the open pack or to a new one, and returns it.  NULL: see open_pack(). */
 static inline Entry *
-add_entry(ReorderBuffer * reorder, ReorderBufferTXN * top, const Entry *entry, Size size)
+add_entry(ReorderBuffer *reorder, ReorderBufferTXN *top, const Entry *entry, Size size)
 {
 	ReorderBufferChange *pack = find_open_pack(top);
 	Size		used;
@@ -164,7 +164,7 @@ add_entry(ReorderBuffer * reorder, ReorderBufferTXN * top, const Entry *entry, S
 
 /* Describes a change by an entry and two strings of bytes.  Returns false for the kinds that aren't packed. */
 static inline bool
-describe_change(const ReorderBufferChange * change, Entry *entry, const void *bytes[2], Size lengths[2])
+describe_change(const ReorderBufferChange *change, Entry *entry, const void *bytes[2], Size lengths[2])
 {
 	if (tk_is_row_change(change))
 	{
@@ -212,14 +212,14 @@ describe_change(const ReorderBufferChange * change, Entry *entry, const void *by
  * pack.
  */
 static inline void
-pad_queue(ReorderBuffer * reorder, ReorderBufferTXN * top, XLogRecPtr lsn, Size length)
+pad_queue(ReorderBuffer *reorder, ReorderBufferTXN *top, XLogRecPtr lsn, Size length)
 {
 	for (Size n = Min(length / PACK_SIZE, RESTORED_CHANGES); n > 0; n--)
 		ReorderBufferAddNewCommandId(reorder, top->xid, lsn, FirstCommandId);
 }
 
 bool
-tk_pack_change(ReorderBuffer * reorder, ReorderBufferTXN * top, const ReorderBufferChange * change)
+tk_pack_change(ReorderBuffer *reorder, ReorderBufferTXN *top, const ReorderBufferChange *change)
 {
 	Entry		entry = {.lsn = change->lsn,.xid = change->txn->xid,.action = change->action};
 	const void *bytes[2] = {"", ""};
@@ -249,7 +249,7 @@ tk_pack_change(ReorderBuffer * reorder, ReorderBufferTXN * top, const ReorderBuf
  * changes have followed it, so all that it counts have the same view of the catalog, and their order doesn't matter.
  */
 static inline Entry *
-find_dropped(ReorderBufferTXN * top, TransactionId xid, TkRelationFile file)
+find_dropped(ReorderBufferTXN *top, TransactionId xid, TkRelationFile file)
 {
 	ReorderBufferChange *pack = find_open_pack(top);
 	const PackHeader *header;
@@ -271,7 +271,7 @@ find_dropped(ReorderBufferTXN * top, TransactionId xid, TkRelationFile file)
 }
 
 bool
-tk_pack_dropped(ReorderBuffer * reorder, ReorderBufferTXN * top, const ReorderBufferChange * change)
+tk_pack_dropped(ReorderBuffer *reorder, ReorderBufferTXN *top, const ReorderBufferChange *change)
 {
 	TkRelationFile file = tk_changed_file(change);
 	Entry	   *entry = find_dropped(top, change->txn->xid, file);
@@ -295,7 +295,7 @@ tk_pack_dropped(ReorderBuffer * reorder, ReorderBufferTXN * top, const ReorderBu
 }
 
 TkTupleBuf
-tk_restore_row(ReorderBuffer * reorder, const char *bytes, uint32 length)
+tk_restore_row(ReorderBuffer *reorder, const char *bytes, uint32 length)
 {
 	TkTupleBuf	buffer;
 	HeapTuple	row;
@@ -312,14 +312,14 @@ tk_restore_row(ReorderBuffer * reorder, const char *bytes, uint32 length)
 }
 
 static void *
-restore_bytes(ReorderBuffer * reorder, const void *bytes, Size length)
+restore_bytes(ReorderBuffer *reorder, const void *bytes, Size length)
 {
 	return memcpy(MemoryContextAlloc(reorder->context, length), bytes, length);
 }
 
 /* Makes the change that an entry describes.  Dropped changes become a message with TK_DROPPED_PREFIX. */
 static inline ReorderBufferChange *
-restore_change(ReorderBuffer * reorder, const Entry *entry)
+restore_change(ReorderBuffer *reorder, const Entry *entry)
 {
 	ReorderBufferChange *change = ReorderBufferAllocChange(reorder);
 	const char *bytes = (const char *) (entry + 1);
@@ -370,7 +370,7 @@ restore_change(ReorderBuffer * reorder, const Entry *entry)
 }
 
 static inline void
-free_replayed(ReorderBuffer * reorder, ReorderBufferChange * change)
+free_replayed(ReorderBuffer *reorder, ReorderBufferChange *change)
 {
 	dlist_delete(&change->node);
 	ReorderBufferFreeChange(reorder, change, true);
@@ -381,7 +381,7 @@ free_replayed(ReorderBuffer * reorder, ReorderBufferChange * change)
  * here, or the unpacked changes would pile up.  Two are still in use: the pack itself, and the latest snapshot.
  */
 static ReorderBufferChange *
-advance_to_anchor(ReorderBuffer * reorder, ReorderBufferTXN * owner, const char *pack)
+advance_to_anchor(ReorderBuffer *reorder, ReorderBufferTXN *owner, const char *pack)
 {
 	ReorderBufferChange *snapshot = NULL;
 	dlist_mutable_iter iter;
@@ -406,7 +406,7 @@ advance_to_anchor(ReorderBuffer * reorder, ReorderBufferTXN * owner, const char 
 }
 
 void
-tk_unpack(ReorderBuffer * reorder, const char *pack, Size size)
+tk_unpack(ReorderBuffer *reorder, const char *pack, Size size)
 {
 	ReorderBufferTXN *owner = ((const PackHeader *) pack)->owner;
 	ReorderBufferChange *last = advance_to_anchor(reorder, owner, pack);

@@ -25,7 +25,7 @@ typedef struct TkDropped
 
 /* Is this a change of a row, or a step of a speculative insertion? */
 static inline bool
-tk_is_row_change(const ReorderBufferChange * change)
+tk_is_row_change(const ReorderBufferChange *change)
 {
 	return change->action == REORDER_BUFFER_CHANGE_INSERT ||
 		change->action == REORDER_BUFFER_CHANGE_UPDATE ||
@@ -40,16 +40,16 @@ tk_is_row_change(const ReorderBufferChange * change)
  * unlinked from its queue.  They copy it, or count it, at the end of the queue of "top".  If they return false, the
  * change must be put back.  The reorder buffer must not spill meanwhile.
  */
-extern bool tk_pack_change(ReorderBuffer * reorder, ReorderBufferTXN * top, const ReorderBufferChange * change);
-extern bool tk_pack_dropped(ReorderBuffer * reorder, ReorderBufferTXN * top, const ReorderBufferChange * change);
+extern bool tk_pack_change(ReorderBuffer *reorder, ReorderBufferTXN *top, const ReorderBufferChange *change);
+extern bool tk_pack_dropped(ReorderBuffer *reorder, ReorderBufferTXN *top, const ReorderBufferChange *change);
 
 /*
  * To be called with the content of a message with TK_PACK_PREFIX while the reorder buffer replays it.  Its changes are
  * replayed next.
  */
-extern void tk_unpack(ReorderBuffer * reorder, const char *pack, Size size);
+extern void tk_unpack(ReorderBuffer *reorder, const char *pack, Size size);
 
 /* Returns a change's row with these bytes, or NULL for the length 0. */
-extern TkTupleBuf tk_restore_row(ReorderBuffer * reorder, const char *bytes, uint32 length);
+extern TkTupleBuf tk_restore_row(ReorderBuffer *reorder, const char *bytes, uint32 length);
 
 #endif							/* TK_PACKING_H */

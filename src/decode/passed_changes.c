@@ -14,7 +14,7 @@
 #include "decode/passed_changes.h"
 
 static TkTupleBuf
-read_row(ReorderBuffer * reorder, StringInfo rest)
+read_row(ReorderBuffer *reorder, StringInfo rest)
 {
 	uint32		len;
 	const char *bytes = tk_next_passed_row(rest, &len);
@@ -23,7 +23,7 @@ read_row(ReorderBuffer * reorder, StringInfo rest)
 }
 
 void
-tk_queue_passed_change(LogicalDecodingContext *ctx, const TkPassedHead * head, StringInfo rest)
+tk_queue_passed_change(LogicalDecodingContext *ctx, const TkPassedHead *head, StringInfo rest)
 {
 	ReorderBuffer *reorder = ctx->reorder;
 	ReorderBufferTXN *txn = reorder->by_txn_last_txn;

@@ -95,7 +95,7 @@ tk_refresh_pgoutput(Relation relation)
 	{
 		Oid			relid;
 		uint64		catalog;	/* catalog_changes at the table's last change */
-	} Known;
+	}			Known;
 	static HTAB *tables = NULL;
 	Oid			relid = RelationGetRelid(relation);
 	Known	   *known;

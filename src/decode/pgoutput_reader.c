@@ -54,7 +54,7 @@ static union
 	char		room[sizeof(ReorderBufferTXN) + 1024];
 }			no_transaction;
 
-static ReorderBufferTXN * transaction = &no_transaction.transaction;
+static ReorderBufferTXN *transaction = &no_transaction.transaction;
 
 /* The call of pgoutput that is under way */
 static const TkTuples *current = NULL;
@@ -74,7 +74,7 @@ tk_pgoutput_init(LogicalDecodingContext *ctx)
 }
 
 void
-tk_pgoutput_begin(ReorderBufferTXN * txn)
+tk_pgoutput_begin(ReorderBufferTXN *txn)
 {
 	if (!tk_has_other_plugin())
 		return;

@@ -19,7 +19,7 @@ extern void tk_pgoutput_prepare_write(LogicalDecodingContext *ctx, XLogRecPtr ls
 extern void tk_pgoutput_write(LogicalDecodingContext *ctx, XLogRecPtr lsn, TransactionId xid, bool last_write);
 
 /* Another library in pgoutput's place gets these calls, as it would without us. */
-extern void tk_pgoutput_begin(ReorderBufferTXN * txn);
+extern void tk_pgoutput_begin(ReorderBufferTXN *txn);
 extern void tk_pgoutput_commit(XLogRecPtr commit_lsn);
 extern bool tk_pgoutput_filters_origin(RepOriginId origin);
 

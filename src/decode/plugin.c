@@ -65,7 +65,7 @@ tk_finds_other_plugin(void)
 }
 
 void
-tk_identify_plugin(const OutputPluginCallbacks * callbacks)
+tk_identify_plugin(const OutputPluginCallbacks *callbacks)
 {
 	OutputPluginCallbacks core = {0};
 

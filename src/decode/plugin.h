@@ -13,7 +13,7 @@
 extern void tk_define_pgoutput_setting(void);
 
 /* To be called once, in a transaction, with the callbacks that the plugin has set. */
-extern void tk_identify_plugin(const OutputPluginCallbacks * callbacks);
+extern void tk_identify_plugin(const OutputPluginCallbacks *callbacks);
 
 /*
  * Has dynamic_library_path another library named pgoutput, before PostgreSQL's own?  It may replace or leave out tables and

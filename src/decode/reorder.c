@@ -68,7 +68,7 @@ static Size memory_limit;
 static ReorderBufferBeginCB core_begin;
 static ReorderBufferMessageCB core_message;
 static ReorderBufferCommitCB core_commit;
-static ReorderBufferTXN * unfinished = NULL;	/* its replay has begun, and has not come to the commit */
+static ReorderBufferTXN *unfinished = NULL; /* its replay has begun, and has not come to the commit */
 
 /* What the statistics haven't counted yet */
 static int64 unreported_spilled = 0;
@@ -76,7 +76,7 @@ static int64 unreported_filtered = 0;
 
 /* Shows the transaction that is being replayed, or else the open one with the most changes. */
 static void
-report_progress(ReorderBuffer * reorder)
+report_progress(ReorderBuffer *reorder)
 {
 	Large	   *shown = replayed;
 	dlist_iter	iter;
@@ -103,7 +103,7 @@ report_progress(ReorderBuffer * reorder)
  */
 
 static inline Large *
-find_large(const ReorderBufferTXN * top)
+find_large(const ReorderBufferTXN *top)
 {
 	dlist_iter	iter;
 
@@ -119,7 +119,7 @@ find_large(const ReorderBufferTXN * top)
 
 /* A transaction with a base snapshot keeps it until its end, which is how forget_ended() tells. */
 static inline bool
-has_become_large(const ReorderBufferTXN * top)
+has_become_large(const ReorderBufferTXN *top)
 {
 	if (top->base_snapshot == NULL)
 		return false;
@@ -128,7 +128,7 @@ has_become_large(const ReorderBufferTXN * top)
 }
 
 static Large *
-add_large(LogicalDecodingContext *ctx, ReorderBufferTXN * top)
+add_large(LogicalDecodingContext *ctx, ReorderBufferTXN *top)
 {
 	MemoryContext context = AllocSetContextCreate(ctx->context, "transactional_kafka large transaction",
 												  ALLOCSET_SMALL_SIZES);
@@ -151,7 +151,7 @@ add_large(LogicalDecodingContext *ctx, ReorderBufferTXN * top)
 
 /* To be called after each record that may have ended a transaction, before anything follows a pointer to one. */
 static void
-forget_ended(ReorderBuffer * reorder)
+forget_ended(ReorderBuffer *reorder)
 {
 	dlist_mutable_iter iter;
 	bool		ended = false;
@@ -173,7 +173,7 @@ forget_ended(ReorderBuffer * reorder)
 
 /* Moves the changes that the last record has added to a queue into a list. */
 static inline void
-unlink_new_changes(ReorderBufferTXN * txn, XLogReaderState *record, dlist_head * list)
+unlink_new_changes(ReorderBufferTXN *txn, XLogReaderState *record, dlist_head *list)
 {
 	/* Only a multi-insert adds more than one. */
 	for (;;)
@@ -261,7 +261,7 @@ find_idle_large(LogicalDecodingContext *ctx)
 
 /* Returns the snapshot that stands before "node" in the queue, directly or with its invalidations between; or NULL. */
 static inline ReorderBufferChange *
-find_snapshot_before(dlist_head * queue, dlist_node * node)
+find_snapshot_before(dlist_head *queue, dlist_node *node)
 {
 	for (int i = 0; i < 2 && dlist_has_prev(queue, node); i++)
 	{
@@ -279,7 +279,7 @@ find_snapshot_before(dlist_head * queue, dlist_node * node)
 
 /* Removes a snapshot that the next one replaces before the transaction has changed anything. */
 static void
-drop_unused_snapshots(ReorderBuffer * reorder)
+drop_unused_snapshots(ReorderBuffer *reorder)
 {
 	dlist_iter	iter;
 
@@ -310,7 +310,7 @@ drop_unused_snapshots(ReorderBuffer * reorder)
  * have no file.  A replay begins with one more spill, so the range of segments is made empty, too.
  */
 static void
-unmark_empty_subtransactions(ReorderBufferTXN * top)
+unmark_empty_subtransactions(ReorderBufferTXN *top)
 {
 	dlist_iter	iter;
 
@@ -326,7 +326,7 @@ unmark_empty_subtransactions(ReorderBufferTXN * top)
 }
 
 static inline bool
-is_over_limit(ReorderBuffer * reorder, Size *limit)
+is_over_limit(ReorderBuffer *reorder, Size *limit)
 {
 	if (reorder->size < memory_limit)
 		return false;
@@ -395,14 +395,14 @@ spare_subtransactions(void *arg)
 }
 
 static void
-commit_replay(ReorderBuffer * reorder, ReorderBufferTXN * txn, XLogRecPtr commit_lsn)
+commit_replay(ReorderBuffer *reorder, ReorderBufferTXN *txn, XLogRecPtr commit_lsn)
 {
 	unfinished = NULL;
 	core_commit(reorder, txn, commit_lsn);
 }
 
 static void
-begin_replay(ReorderBuffer * reorder, ReorderBufferTXN * txn)
+begin_replay(ReorderBuffer *reorder, ReorderBufferTXN *txn)
 {
 	if (txn->nsubtxns > 0)
 	{
@@ -435,7 +435,7 @@ begin_replay(ReorderBuffer * reorder, ReorderBufferTXN * txn)
 }
 
 static void
-replay_message(ReorderBuffer * reorder, ReorderBufferTXN * txn, XLogRecPtr lsn, bool transactional, const char *prefix,
+replay_message(ReorderBuffer *reorder, ReorderBufferTXN *txn, XLogRecPtr lsn, bool transactional, const char *prefix,
 			   Size size, const char *message)
 {
 	static uint32 packs = 0;
@@ -499,7 +499,7 @@ may_end_transaction(XLogReaderState *record)
  * message stands one byte earlier until replay_message() delivers it.
  */
 static void
-move_new_message(ReorderBufferTXN * txn)
+move_new_message(ReorderBufferTXN *txn)
 {
 	ReorderBufferChange *change = dlist_tail_element(ReorderBufferChange, node, &txn->changes);
 

@@ -24,7 +24,7 @@
 #define BATCH_ROWS 256
 
 bool
-tk_is_supply_of_others(const TkPassedHead * head, StringInfoData rest)
+tk_is_supply_of_others(const TkPassedHead *head, StringInfoData rest)
 {
 	TkSupplyHead supply;
 
@@ -89,7 +89,7 @@ send_wanted(TkTuples row, StringInfo rest)
 }
 
 void
-tk_send_supplied_rows(const ReorderBufferTXN * txn, const char *content, Size size)
+tk_send_supplied_rows(const ReorderBufferTXN *txn, const char *content, Size size)
 {
 	StringInfoData rest = {.data = (char *) content,.len = (int) size};
 	TkTuples	row = {.operation = TK_INSERT,.is_supplied = true,.lsn = txn->final_lsn - 1};

@@ -12,9 +12,9 @@
 #include "server/relayed/passed_rows.h"
 
 /* Has the message, whose head and rest these are, supplied rows for another pipeline? */
-extern bool tk_is_supply_of_others(const TkPassedHead * head, StringInfoData rest);
+extern bool tk_is_supply_of_others(const TkPassedHead *head, StringInfoData rest);
 
 /* To be called in the replay of such a message, outside tk_begin_changes() and tk_end_changes() */
-extern void tk_send_supplied_rows(const ReorderBufferTXN * txn, const char *content, Size size);
+extern void tk_send_supplied_rows(const ReorderBufferTXN *txn, const char *content, Size size);
 
 #endif							/* TK_DECODE_SUPPLIED_ROWS_H */

@@ -143,7 +143,7 @@ typedef struct ToastStorage
 } ToastStorage;
 
 static bool
-has_file(const FormData_pg_class * form, const StoredFile *file)
+has_file(const FormData_pg_class *form, const StoredFile *file)
 {
 	return form != NULL && form->reltablespace == file->tablespace && form->relfilenode == file->number;
 }

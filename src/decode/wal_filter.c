@@ -60,7 +60,7 @@ struct TkWalFilter
 };
 
 TkWalFilter *
-tk_filter_create(LogicalDecodingContext *ctx, ReorderBufferTXN * top)
+tk_filter_create(LogicalDecodingContext *ctx, ReorderBufferTXN *top)
 {
 	TkWalFilter *filter = palloc0(sizeof(TkWalFilter));
 	HASHCTL		ctl = {.keysize = sizeof(TkRelationFile),.entrysize = sizeof(FileState)};
@@ -76,7 +76,7 @@ tk_filter_create(LogicalDecodingContext *ctx, ReorderBufferTXN * top)
 }
 
 static inline FileState *
-find_file(TkWalFilter *filter, const ReorderBufferChange * change)
+find_file(TkWalFilter *filter, const ReorderBufferChange *change)
 {
 	TkRelationFile file = tk_changed_file(change);
 	FileState  *state = filter->latest;
@@ -94,7 +94,7 @@ find_file(TkWalFilter *filter, const ReorderBufferChange * change)
 
 /* Is the file probably not sent?  Where no guess can be made, it is tried again whenever the changes have doubled. */
 static inline bool
-seems_unsent(TkWalFilter *filter, const ReorderBufferChange * change)
+seems_unsent(TkWalFilter *filter, const ReorderBufferChange *change)
 {
 	FileState  *state = find_file(filter, change);
 
@@ -129,7 +129,7 @@ open_group(TkWalFilter *filter, TransactionId xid, bool dropping, FileState *chu
 }
 
 bool
-tk_filter_drops(TkWalFilter *filter, const ReorderBufferChange * change)
+tk_filter_drops(TkWalFilter *filter, const ReorderBufferChange *change)
 {
 	TransactionId xid = change->txn->xid;
 	bool		unsent;

@@ -15,13 +15,13 @@
 typedef struct TkWalFilter TkWalFilter;
 
 /* The filter is allocated in the current memory context, and ends with it. */
-extern TkWalFilter *tk_filter_create(LogicalDecodingContext *ctx, ReorderBufferTXN * top);
+extern TkWalFilter *tk_filter_create(LogicalDecodingContext *ctx, ReorderBufferTXN *top);
 
 /*
  * Shall this change of a row be dropped?  It comes from the record that was read last.  The filter must see all such
  * changes of its transaction from its creation on, in their order.
  */
-extern bool tk_filter_drops(TkWalFilter *filter, const ReorderBufferChange * change);
+extern bool tk_filter_drops(TkWalFilter *filter, const ReorderBufferChange *change);
 
 /*
  * To be called where dropped changes would have been replayed.  Returns how many of them PostgreSQL would have

@@ -42,7 +42,7 @@ tk_is_delivered(Relation relation)
 
 /* Has the transaction written this row of pg_class before the reader's position, and not replaced it yet? */
 static bool
-is_current_version(ReorderBufferTXN * top, Relation pg_class, HeapTuple row, uint64 limit)
+is_current_version(ReorderBufferTXN *top, Relation pg_class, HeapTuple row, uint64 limit)
 {
 	dlist_iter	iter;
 
@@ -62,7 +62,7 @@ is_current_version(ReorderBufferTXN * top, Relation pg_class, HeapTuple row, uin
 
 /* Finds the transaction's own version of the file's row in pg_class. */
 static bool
-find_own_class(ReorderBufferTXN * top, TkRelationFile file, uint64 limit, FormData_pg_class * class)
+find_own_class(ReorderBufferTXN *top, TkRelationFile file, uint64 limit, FormData_pg_class *class)
 {
 	Relation	pg_class;
 	ScanKeyData keys[2];
@@ -89,7 +89,7 @@ find_own_class(ReorderBufferTXN * top, TkRelationFile file, uint64 limit, FormDa
 }
 
 static bool
-has_changed_publications(TkGuesser *guesser, const ReorderBufferTXN * top)
+has_changed_publications(TkGuesser *guesser, const ReorderBufferTXN *top)
 {
 	for (; guesser->invalidations < top->ninvalidations; guesser->invalidations++)
 		guesser->publishes |= top->invalidations[guesser->invalidations].id == PUBLICATIONRELMAP;
@@ -98,13 +98,13 @@ has_changed_publications(TkGuesser *guesser, const ReorderBufferTXN * top)
 
 /* Guesses for a table that the transaction has created or moved. */
 static bool
-may_new_table_be_sent(const FormData_pg_class * class)
+may_new_table_be_sent(const FormData_pg_class *class)
 {
 	return class->relispartition || tk_publishes_schema(class->relnamespace);
 }
 
 static TkGuess
-guess_by_catalog(TkGuesser *guesser, ReorderBufferTXN * top, TkRelationFile file, uint64 changes)
+guess_by_catalog(TkGuesser *guesser, ReorderBufferTXN *top, TkRelationFile file, uint64 changes)
 {
 	FormData_pg_class own;
 	bool		has_own = find_own_class(top, file, changes * SEARCH_PER_CHANGE, &own);
@@ -154,7 +154,7 @@ get_reader_snapshot(LogicalDecodingContext *ctx)
 }
 
 TkGuess
-tk_guess(TkGuesser *guesser, LogicalDecodingContext *ctx, ReorderBufferTXN * top, TkRelationFile file, uint64 changes)
+tk_guess(TkGuesser *guesser, LogicalDecodingContext *ctx, ReorderBufferTXN *top, TkRelationFile file, uint64 changes)
 {
 	Snapshot	snapshot = get_reader_snapshot(ctx);
 	MemoryContext caller = CurrentMemoryContext;
@@ -191,7 +191,7 @@ tk_guess(TkGuesser *guesser, LogicalDecodingContext *ctx, ReorderBufferTXN * top
  * differ.
  */
 void
-tk_forget_guesses(const ReorderBufferTXN * txn)
+tk_forget_guesses(const ReorderBufferTXN *txn)
 {
 	if (txn->base_snapshot_lsn > guessed_at || txn->base_snapshot == guessed_with)
 		return;

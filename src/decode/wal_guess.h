@@ -29,11 +29,11 @@ typedef struct TkGuesser
  * Guesses for the position of the record that was read last.  The time that this may take grows with "changes", the
  * number of the file's changes so far.  To be called outside a transaction.
  */
-extern TkGuess tk_guess(TkGuesser *guesser, LogicalDecodingContext *ctx, ReorderBufferTXN * top, TkRelationFile file,
+extern TkGuess tk_guess(TkGuesser *guesser, LogicalDecodingContext *ctx, ReorderBufferTXN *top, TkRelationFile file,
 						uint64 changes);
 
 /* To be called before a transaction is replayed, so that no guess has an effect on what is sent of it. */
-extern void tk_forget_guesses(const ReorderBufferTXN * txn);
+extern void tk_forget_guesses(const ReorderBufferTXN *txn);
 
 /* Does the reorder buffer deliver the changes of this relation to the output plugin? */
 extern bool tk_is_delivered(Relation relation);

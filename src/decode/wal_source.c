@@ -280,7 +280,7 @@ tk_wal_first_record(TransactionId xid)
 
 	dlist_foreach(iter, &decoding->reorder->toplevel_by_lsn)
 	{
-		const		ReorderBufferTXN *top = dlist_container(ReorderBufferTXN, node, iter.cur);
+		const ReorderBufferTXN *top = dlist_container(ReorderBufferTXN, node, iter.cur);
 
 		if (top->xid == xid)
 			return top->first_lsn;
@@ -291,7 +291,7 @@ tk_wal_first_record(TransactionId xid)
 XLogRecPtr
 tk_wal_oldest_open(void)
 {
-	const		ReorderBufferTXN *oldest = ReorderBufferGetOldestTXN(decoding->reorder);
+	const ReorderBufferTXN *oldest = ReorderBufferGetOldestTXN(decoding->reorder);
 
 	return oldest != NULL ? oldest->first_lsn : decoding->reader->EndRecPtr;
 }
@@ -299,7 +299,7 @@ tk_wal_oldest_open(void)
 TransactionId
 tk_wal_oldest_xid(void)
 {
-	const		ReorderBufferTXN *oldest = ReorderBufferGetOldestTXN(decoding->reorder);
+	const ReorderBufferTXN *oldest = ReorderBufferGetOldestTXN(decoding->reorder);
 
 	return oldest != NULL ? oldest->xid : InvalidTransactionId;
 }

@@ -247,7 +247,7 @@ make_following_text(const Wanted *wanted, TkFormerSchema followed, char **moved)
 
 /* Adds the names of the fields that were reused, so that other columns don't change the hash of the key's schema. */
 static bool
-hash_reuse(pg_cryptohash_ctx * ctx, const char *name, const TkType *type)
+hash_reuse(pg_cryptohash_ctx *ctx, const char *name, const TkType *type)
 {
 	if (type->reused && (pg_cryptohash_update(ctx, (const uint8 *) name, strlen(name) + 1) < 0 ||
 						 pg_cryptohash_update(ctx, (const uint8 *) "", 1) < 0))
@@ -262,7 +262,7 @@ hash_reuse(pg_cryptohash_ctx * ctx, const char *name, const TkType *type)
 
 /* A masked or reused field looks like any other in the table's own schema, but follows an older one differently. */
 static bool
-hash_history(pg_cryptohash_ctx * ctx, const TkRelation *relation)
+hash_history(pg_cryptohash_ctx *ctx, const TkRelation *relation)
 {
 	for (int i = 0; relation != NULL && i < relation->ncolumns; i++)
 	{

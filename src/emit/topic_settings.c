@@ -45,7 +45,7 @@ survey_settings(TkTopicSurvey *topics, int n, TkKafkaError *error)
 }
 
 TkKafkaStatus
-tk_ask_topic_limits(const char *const *topics, int n, TkTopicLimits * limits, TkKafkaError *error)
+tk_ask_topic_limits(const char *const *topics, int n, TkTopicLimits *limits, TkKafkaError *error)
 {
 	TkKafkaStatus status = tk_topic_limits(tk_current_producer(), topics, n, &tk_kafka_slice, limits, error);
 	TkTopicSurvey *surveys;

@@ -10,7 +10,7 @@
 #include "kafka/client/kafka_producer.h"
 
 /* As tk_topic_limits() */
-extern TkKafkaStatus tk_ask_topic_limits(const char *const *topics, int n, TkTopicLimits * limits, TkKafkaError *error);
+extern TkKafkaStatus tk_ask_topic_limits(const char *const *topics, int n, TkTopicLimits *limits, TkKafkaError *error);
 
 extern TkKafkaStatus tk_ask_cleanup_policy(const char *topic, char *policy, size_t size, TkKafkaError *error);
 

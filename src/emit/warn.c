@@ -52,7 +52,7 @@ typedef struct Noted
 	NotedKey	key;
 	TkWarning  *warning;		/* in noted_context; NULL: it is stored */
 	Concealed	concealed;		/* only with the kind not_sent, which has no "warning" */
-}			Noted;
+} Noted;
 
 typedef struct NamedTable
 {
@@ -83,7 +83,7 @@ bool
 tk_is_warning_noted(TkWarningKind kind, Oid member)
 {
 	NotedKey	key = {member, kind};
-	const		Noted *noted = known != NULL ? hash_search(known, &key, HASH_FIND, NULL) : NULL;
+	const Noted *noted = known != NULL ? hash_search(known, &key, HASH_FIND, NULL) : NULL;
 
 	return noted != NULL && noted->warning != NULL;
 }

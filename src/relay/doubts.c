@@ -153,7 +153,10 @@ tk_settle_doubt(const TkDoubt *doubt, const char *file, int64 rows)
 		tk_report_mended_copy(relid, doubt->difference, doubt->first, doubt->lost, doubt->why);
 	else if (file != NULL)
 	{
-		/* A meeting fills a copy by a rewrite, which every snapshot notices.  So pipelines can use the copy at once. */
+		/*
+		 * A meeting fills a copy by a rewrite, which every snapshot notices.  So pipelines can use the copy at
+		 * once.
+		 */
 		tk_set_copy_mode(relid, TK_MODE_STORED);
 	}
 	if (doubt->first)

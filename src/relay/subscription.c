@@ -40,9 +40,9 @@ would_refresh(const AlterSubscriptionStmt *stmt)
 }
 
 static void
-guard_subscription(PlannedStmt * pstmt, const char *text, bool read_only, ProcessUtilityContext context,
-				   ParamListInfo params, QueryEnvironment * environment, DestReceiver * dest,
-				   QueryCompletion * completion)
+guard_subscription(PlannedStmt *pstmt, const char *text, bool read_only, ProcessUtilityContext context,
+				   ParamListInfo params, QueryEnvironment *environment, DestReceiver *dest,
+				   QueryCompletion *completion)
 {
 	const AlterSubscriptionStmt *stmt = (const AlterSubscriptionStmt *) pstmt->utilityStmt;
 	ProcessUtility_hook_type next = previous_hook != NULL ? previous_hook : standard_ProcessUtility;

@@ -17,7 +17,7 @@
 #include "server/runtime/clock.h"
 
 bool
-tk_admit_message(text * pattern, const TkLogicalMessage *message)
+tk_admit_message(text *pattern, const TkLogicalMessage *message)
 {
 	static int64 logged_us = 0;
 	const char *prefix = message->prefix;

@@ -25,7 +25,7 @@ typedef struct TkLogicalMessage
 } TkLogicalMessage;
 
 /* Is the message sent?  pattern: the joined option, or NULL.  The log tells of those that aren't transactional. */
-extern bool tk_admit_message(text * pattern, const TkLogicalMessage *message);
+extern bool tk_admit_message(text *pattern, const TkLogicalMessage *message);
 
 /* Appends a transactional message.  If it has more bytes than "limit", only its size and prefix are kept. */
 extern void tk_wrap_message(StringInfo out, const TkLogicalMessage *message, Size limit);

@@ -112,7 +112,7 @@ read_member(const JsonbValue *key, const JsonbValue *value)
 }
 
 static List *
-read_members(JsonbContainer * object)
+read_members(JsonbContainer *object)
 {
 	JsonbIterator *it = JsonbIteratorInit(object);
 	JsonbValue	key;

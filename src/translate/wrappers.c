@@ -22,7 +22,7 @@ typedef struct Listed
 } Listed;
 
 static JsonbValue *
-find_member(JsonbContainer * object, const char *name)
+find_member(JsonbContainer *object, const char *name)
 {
 	return object != NULL ? getKeyJsonValueFromContainer(object, name, (int) strlen(name), NULL) : NULL;
 }
@@ -35,13 +35,13 @@ as_object(const JsonbValue *value)
 }
 
 JsonbContainer *
-tk_find_object(JsonbContainer * object, const char *name)
+tk_find_object(JsonbContainer *object, const char *name)
 {
 	return as_object(find_member(object, name));
 }
 
 static const char *
-find_text(JsonbContainer * object, const char *name, const char *otherwise)
+find_text(JsonbContainer *object, const char *name, const char *otherwise)
 {
 	const JsonbValue *value = find_member(object, name);
 
@@ -51,7 +51,7 @@ find_text(JsonbContainer * object, const char *name, const char *otherwise)
 
 /* Returns the connector of a resource or of an entry of the REST API's list; NULL: it is neither. */
 static JsonbContainer *
-open_entry(JsonbContainer * entry)
+open_entry(JsonbContainer *entry)
 {
 	bool		is_resource = strcmp(find_text(entry, "kind", ""), "KafkaConnector") == 0;
 	JsonbContainer *connector = tk_find_object(entry, is_resource ? "spec" : "info");
@@ -60,7 +60,7 @@ open_entry(JsonbContainer * entry)
 }
 
 static List *
-add_entry(List *connectors, const char *name, JsonbContainer * entry)
+add_entry(List *connectors, const char *name, JsonbContainer *entry)
 {
 	Listed	   *listed = palloc(sizeof(Listed));
 
@@ -71,7 +71,7 @@ add_entry(List *connectors, const char *name, JsonbContainer * entry)
 
 /* Returns a List of Listed. */
 static List *
-list_connectors(JsonbContainer * root)
+list_connectors(JsonbContainer *root)
 {
 	const JsonbValue *items = find_member(root, "items");
 	bool		has_items = items != NULL && items->type == jbvBinary && as_object(items) == NULL;
@@ -95,7 +95,7 @@ list_connectors(JsonbContainer * root)
 
 /* Only the worker knows what a config provider returns. */
 static bool
-may_read_our_database(JsonbContainer * connector)
+may_read_our_database(JsonbContainer *connector)
 {
 	JsonbContainer *config = tk_find_object(connector, "config");
 	const char *class = find_text(connector, "class", find_text(config, "connector.class", ""));
@@ -135,7 +135,7 @@ choose_connector(const List *connectors)
 }
 
 JsonbContainer *
-tk_find_connector(JsonbContainer * root)
+tk_find_connector(JsonbContainer *root)
 {
 	List	   *connectors;
 

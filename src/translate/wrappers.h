@@ -13,9 +13,9 @@
  * Returns the object that has the connector's member "config", or else the argument.  Of several connectors it takes
  * that of the current database, and raises an error unless there is exactly one.
  */
-extern JsonbContainer * tk_find_connector(JsonbContainer * root);
+extern JsonbContainer *tk_find_connector(JsonbContainer *root);
 
 /* Returns a member of an object if it is an object too, or NULL.  The argument may be NULL. */
-extern JsonbContainer * tk_find_object(JsonbContainer * object, const char *name);
+extern JsonbContainer *tk_find_object(JsonbContainer *object, const char *name);
 
 #endif							/* TK_WRAPPERS_H */

@@ -38,7 +38,7 @@ static const List *volatile locked_tables = NIL;
 static volatile sig_atomic_t has_given_way = false;
 
 static bool
-waits_for_us(const volatile PGPROC * process, const LOCKTAG * own_transaction)
+waits_for_us(const volatile PGPROC *process, const LOCKTAG *own_transaction)
 {
 	const LOCK *lock = process->waitLock;
 

@@ -57,7 +57,7 @@ typedef enum Match
 	MATCH_NONE,
 	MATCH_BUT_PLACEHOLDERS,
 	MATCH_ALL
-}			Match;
+} Match;
 
 typedef struct Key
 {

@@ -41,7 +41,7 @@ typedef struct ApiVersions
 	int16_t		request;
 	int16_t		oldest;
 	int16_t		newest;
-}			ApiVersions;
+} ApiVersions;
 
 /* These are the last versions without topic ids.  librdkafka 2.5 would fetch by id even if it has none. */
 static const struct
@@ -59,7 +59,7 @@ static Sorter real_qsort;
 static _Thread_local bool serves_our_handle;
 
 static void
-lower_version(ApiVersions * api)
+lower_version(ApiVersions *api)
 {
 	for (size_t i = 0; i < sizeof(without_ids) / sizeof(without_ids[0]); i++)
 	{
@@ -104,7 +104,7 @@ find_segment(const struct dl_phdr_info *library, uint32_t type, uintptr_t addres
 
 /* The dynamic linker has made a page read-only if the page's last byte is in the segment PT_GNU_RELRO. */
 static bool
-replace_pointer(const struct dl_phdr_info *library, Sorter * pointer)
+replace_pointer(const struct dl_phdr_info *library, Sorter *pointer)
 {
 	uintptr_t	size = (uintptr_t) sysconf(_SC_PAGESIZE);
 	uintptr_t	page = (uintptr_t) pointer & ~(size - 1);

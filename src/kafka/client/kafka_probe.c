@@ -369,7 +369,7 @@ serve_handle(TkClient *client)
 
 /* Sleeps, and returns false if the thread is to end. */
 static bool
-pause_responder(TkThread * thread)
+pause_responder(TkThread *thread)
 {
 	bool		quit;
 

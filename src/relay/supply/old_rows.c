@@ -38,13 +38,13 @@ check_full_identity(Oid relid)
 }
 
 void
-tk_guard_old_rows(const AlterTableStmt * stmt)
+tk_guard_old_rows(const AlterTableStmt *stmt)
 {
 	const ListCell *lc;
 
 	foreach(lc, stmt->cmds)
 	{
-		const		AlterTableCmd *command = lfirst(lc);
+		const AlterTableCmd *command = lfirst(lc);
 
 		if (command->subtype == AT_ReplicaIdentity && !IsBinaryUpgrade && tk_has_supplied_tables() &&
 			castNode(ReplicaIdentityStmt, command->def)->identity_type == REPLICA_IDENTITY_FULL)

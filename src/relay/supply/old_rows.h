@@ -9,6 +9,6 @@
 
 #include "nodes/parsenodes.h"
 
-extern void tk_guard_old_rows(const AlterTableStmt * stmt);
+extern void tk_guard_old_rows(const AlterTableStmt *stmt);
 
 #endif							/* TK_RELAY_SUPPLY_OLD_ROWS_H */

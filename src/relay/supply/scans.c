@@ -46,7 +46,7 @@ typedef struct TkScanCursor
 	char	   *place;			/* "after" and "until" of the next request, or its "blocks" */
 	char	   *sizes;			/* see ../receiver/sizes.sql */
 	int64		gaps;
-}			TkScanCursor;
+} TkScanCursor;
 
 typedef struct Step
 {
@@ -183,7 +183,7 @@ make_plan(TkSourceScan *scan, TkRead *read)
 static void
 make_request(Step *step, TkRead *read)
 {
-	const		TkScanCursor *cursor = step->scan->cursor;
+	const TkScanCursor *cursor = step->scan->cursor;
 	int64		bytes = strcmp(cursor->sizes, "{}") == 0 ? MOST_BYTES : tk_limit_read_bytes(MOST_BYTES);
 	TkTextRows	made = tk_relay_query("SELECT jsonb_build_object('key', $1::jsonb, 'limit', n, 'rows', true) || "
 									  "$2::jsonb, n FROM kafka.relay_choose_size($3::jsonb, $4, 50000, $5::bigint) n",

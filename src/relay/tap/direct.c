@@ -55,7 +55,7 @@ typedef enum Outcome
 	APPLIED,
 	LEFT_ALONE,
 	LACKS_INDEX
-}			Outcome;
+} Outcome;
 
 static int	strangers = 0;
 

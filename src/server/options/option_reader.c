@@ -599,7 +599,7 @@ find_spec(const OptionSpec *specs, const char *name, const char *what)
 }
 
 List *
-tk_read_options(const OptionSpec *specs, JsonbContainer * object, void *target, const char *what)
+tk_read_options(const OptionSpec *specs, JsonbContainer *object, void *target, const char *what)
 {
 	List	   *misreadings = NIL;
 	JsonbIterator *it;

@@ -70,7 +70,7 @@ extern void tk_set_default_options(const OptionSpec *specs, void *target);
  * These raise an error for an unknown name or a bad value; "what" names the owner in it.  They return the values that
  * are misread, as a List of TkMisreading.
  */
-extern List *tk_read_options(const OptionSpec *specs, JsonbContainer * object, void *target, const char *what);
+extern List *tk_read_options(const OptionSpec *specs, JsonbContainer *object, void *target, const char *what);
 extern List *tk_read_option(const OptionSpec *spec, const JsonbValue *value, void *target, const char *what);
 
 /* Reads an array of strings, or one string with commas, into a List of char *.  NIL: it is something else. */

@@ -37,7 +37,7 @@ tk_join_patterns(const List *patterns)
 }
 
 bool
-tk_text_matches(text * expression, const char *name)
+tk_text_matches(text *expression, const char *name)
 {
 	return RE_compile_and_execute(expression, unconstify(char *, name), (int) strlen(name), REG_ADVANCED | REG_ICASE,
 								  C_COLLATION_OID, 0, NULL);
@@ -131,7 +131,7 @@ tk_check_patterns(const List *patterns, const char *option, const char *what)
 }
 
 static bool
-name_matches(text * expression, const char *schema, const char *table)
+name_matches(text *expression, const char *schema, const char *table)
 {
 	char		name[2 * NAMEDATALEN];
 
@@ -142,7 +142,7 @@ name_matches(text * expression, const char *schema, const char *table)
 }
 
 bool
-tk_table_matches(text * expression, Oid relid)
+tk_table_matches(text *expression, Oid relid)
 {
 	char	   *table = expression != NULL ? get_rel_name(relid) : NULL;
 	char	   *schema = table != NULL ? get_namespace_name(get_rel_namespace(relid)) : NULL;

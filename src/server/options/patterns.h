@@ -37,10 +37,10 @@ typedef struct TkTableRule
 } TkTableRule;
 
 /* Returns one expression that matches what any of these (char *) does. */
-extern text * tk_join_patterns(const List *patterns);
+extern text *tk_join_patterns(const List *patterns);
 
 /* Does such an expression match the text?  This needs no transaction. */
-extern bool tk_text_matches(text * expression, const char *name);
+extern bool tk_text_matches(text *expression, const char *name);
 
 extern bool tk_has_back_reference(const char *pattern);
 
@@ -54,7 +54,7 @@ tk_has_patterns(const TkPatterns *patterns)
 }
 
 /* Does the expression match?  NULL matches nothing. */
-extern bool tk_table_matches(text * expression, Oid relid);
+extern bool tk_table_matches(text *expression, Oid relid);
 
 /* Does the table pass both options?  Without "include" all tables pass that one.  Those of pg_repack never pass. */
 extern bool tk_selects_name(const TkPatterns *patterns, const char *schema, const char *table);

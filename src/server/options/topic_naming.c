@@ -31,7 +31,7 @@ anchor_pattern(const TkTopicRule *rule)
 }
 
 static bool
-execute(text * expression, char *topic)
+execute(text *expression, char *topic)
 {
 	return RE_compile_and_execute(expression, topic, (int) strlen(topic), REG_ADVANCED, C_COLLATION_OID, 0, NULL);
 }
@@ -188,7 +188,7 @@ tk_own_topic(const TkNaming *naming, const char *suffix)
 
 /* These two leave the result alone unless the field has their type, and return how many fields they have read. */
 static int
-read_text(JsonbContainer * object, const char *field, char **result)
+read_text(JsonbContainer *object, const char *field, char **result)
 {
 	JsonbValue	v;
 
@@ -199,7 +199,7 @@ read_text(JsonbContainer * object, const char *field, char **result)
 }
 
 static int
-read_bool(JsonbContainer * object, const char *field, bool *result)
+read_bool(JsonbContainer *object, const char *field, bool *result)
 {
 	JsonbValue	v;
 

@@ -150,7 +150,7 @@ tk_resembles_passed_rows(const TkLogicalMessage *message)
 }
 
 bool
-tk_open_passed_rows(XLogReaderState *record, TkPassedHead * head, StringInfo rest)
+tk_open_passed_rows(XLogReaderState *record, TkPassedHead *head, StringInfo rest)
 {
 	xl_logical_message *message = (xl_logical_message *) XLogRecGetData(record);
 

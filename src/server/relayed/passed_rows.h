@@ -29,7 +29,7 @@ typedef struct TkPassedHead
 	Oid			tablespace;		/* of the copy */
 	Oid			file;
 	TransactionId source_xid;
-}			TkPassedHead;
+} TkPassedHead;
 
 /* The head of a change is followed by the old and the new row.  With this kind, TkSupplyHead and any rows follow. */
 #define TK_PASSED_SUPPLY 'r'
@@ -62,7 +62,7 @@ extern void tk_write_passed_message(const TkLogicalMessage *message);
 extern bool tk_resembles_passed_rows(const TkLogicalMessage *message);
 
 /* Is the record such a message of this database?  Then this sets *head, and *rest to what follows the head. */
-extern bool tk_open_passed_rows(XLogReaderState *record, TkPassedHead * head, StringInfo rest);
+extern bool tk_open_passed_rows(XLogReaderState *record, TkPassedHead *head, StringInfo rest);
 
 /* Returns the bytes of the next row, which aren't aligned.  *len is 0 if the row was NULL. */
 extern const char *tk_next_passed_row(StringInfo rest, uint32 *len);

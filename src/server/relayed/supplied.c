@@ -118,7 +118,7 @@ tk_propose_storing(Oid relid)
 
 /* A table that is unlogged or has an obstacle is not sent, and gets a snapshot or a warning when that has ended. */
 bool
-tk_find_supply(int32 pipeline_id, Oid relid, TkSupply * supply)
+tk_find_supply(int32 pipeline_id, Oid relid, TkSupply *supply)
 {
 	const TkRow *copy = find_supplied(relid);
 	const TkRow *row;

@@ -24,7 +24,7 @@ typedef struct TkSupply
 	XLogRecPtr	ended_at;		/* the last rows have committed before this position; Invalid: more will come */
 	int64		blocks_done;	/* by the source's estimates */
 	int64		blocks_total;
-}			TkSupply;
+} TkSupply;
 
 /* The columns by which the rows of a supplied table are asked for */
 typedef struct TkSupplyKey
@@ -58,7 +58,7 @@ extern char *tk_format_storing(Oid relid);
 extern char *tk_propose_storing(Oid relid);
 
 /* Returns false if the table isn't supplied. */
-extern bool tk_find_supply(int32 pipeline_id, Oid relid, TkSupply * supply);
+extern bool tk_find_supply(int32 pipeline_id, Oid relid, TkSupply *supply);
 
 /* A snapshot of the table begins, so the relay must begin with the first range. */
 extern void tk_reset_supply(int32 pipeline_id, Oid relid);

@@ -113,7 +113,7 @@ tk_propose_end_of_prepared(TransactionId xid)
 static const char *
 propose_end_of_session(int pid)
 {
-	const		PGPROC *process = BackendPidGetProc(pid);
+	const PGPROC *process = BackendPidGetProc(pid);
 	bool		named = process != NULL && (!OidIsValid(MyDatabaseId) || may_read_view("pg_stat_activity"));
 	const char *database = named ? keep_if_valid(get_database_name(process->databaseId)) : NULL;
 
@@ -135,7 +135,7 @@ blame_transaction(const char *effect, TransactionId xid)
 }
 
 static const LockInstanceData *
-find_awaited_lock(const LockData * data, pid_t worker)
+find_awaited_lock(const LockData *data, pid_t worker)
 {
 	for (int i = 0; i < data->nelements; i++)
 		if (data->locks[i].pid == worker && data->locks[i].waitLockMode != NoLock)
@@ -146,7 +146,7 @@ find_awaited_lock(const LockData * data, pid_t worker)
 static TkHoldup
 explain_slot_creation(pid_t worker)
 {
-	const		LockInstanceData *lock = find_awaited_lock(GetLockStatusData(), worker);
+	const LockInstanceData *lock = find_awaited_lock(GetLockStatusData(), worker);
 
 	if (lock == NULL || lock->locktag.locktag_type != LOCKTAG_TRANSACTION)
 		return none;
@@ -155,11 +155,11 @@ explain_slot_creation(pid_t worker)
 
 /* A lock names only the virtual id of its transaction.  But each transaction also holds a lock on its real id. */
 static TransactionId
-find_prepared_owner(const LockData * data, const LockInstanceData * held)
+find_prepared_owner(const LockData *data, const LockInstanceData *held)
 {
 	for (int i = 0; i < data->nelements; i++)
 	{
-		const		LockInstanceData *lock = &data->locks[i];
+		const LockInstanceData *lock = &data->locks[i];
 
 		if (lock->pid == 0 && lock->locktag.locktag_type == LOCKTAG_TRANSACTION && TK_HAVE_SAME_VXID(lock, held))
 			return lock->locktag.locktag_field1;
@@ -171,8 +171,8 @@ find_prepared_owner(const LockData * data, const LockInstanceData * held)
 static TransactionId
 find_prepared_holder(pid_t worker)
 {
-	const		LockData *data = GetLockStatusData();
-	const		LockInstanceData *awaited = find_awaited_lock(data, worker);
+	const LockData *data = GetLockStatusData();
+	const LockInstanceData *awaited = find_awaited_lock(data, worker);
 	LOCKMASK	conflicts;
 
 	if (awaited == NULL)
@@ -180,7 +180,7 @@ find_prepared_holder(pid_t worker)
 	conflicts = GetLockTagsMethodTable(&awaited->locktag)->conflictTab[awaited->waitLockMode];
 	for (int i = 0; i < data->nelements; i++)
 	{
-		const		LockInstanceData *lock = &data->locks[i];
+		const LockInstanceData *lock = &data->locks[i];
 
 		if (lock->pid == 0 && (lock->holdMask & conflicts) != 0 &&
 			memcmp(&lock->locktag, &awaited->locktag, sizeof(LOCKTAG)) == 0)
@@ -193,7 +193,7 @@ find_prepared_holder(pid_t worker)
 static int
 find_lock_holder(pid_t worker)
 {
-	const		PGPROC *process = BackendPidGetProc(worker);
+	const PGPROC *process = BackendPidGetProc(worker);
 	ArrayType  *holders;
 
 	if (process == NULL || process->waitStatus != PROC_WAIT_STATUS_WAITING)

@@ -17,7 +17,7 @@
 
 /* Adds the ids of this database's transactions among n processes to "xids", and returns their number. */
 static int
-collect_xids(const PGPROC * processes, int n, TransactionId *xids)
+collect_xids(const PGPROC *processes, int n, TransactionId *xids)
 {
 	int			found = 0;
 

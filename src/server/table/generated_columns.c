@@ -50,7 +50,7 @@ tk_sends_generated(const TkDefinition *d)
 }
 
 Bitmapset *
-tk_sent_columns(const TkDefinition *d, Relation relation, const Publication *publication, const int2vector * list)
+tk_sent_columns(const TkDefinition *d, Relation relation, const Publication *publication, const int2vector *list)
 {
 	Bitmapset  *published = tk_published_columns(relation, publication, list);
 	const		TupleConstr *constraints = RelationGetDescr(relation)->constr;

@@ -35,6 +35,6 @@ extern bool tk_sends_generated(const TkDefinition *d);
  * For sessions, with SPI and privileges: the published columns and those that are added.  See tk_published_columns().
  */
 extern Bitmapset *tk_sent_columns(const TkDefinition *d, Relation relation, const Publication *publication,
-								  const int2vector * list);
+								  const int2vector *list);
 
 #endif							/* TK_GENERATED_COLUMNS_H */

@@ -78,7 +78,7 @@ tk_tables_above(const List *relids)
 
 /* A table with a column of the type depends on it by that column, and not as a whole. */
 static bool
-add_typed_table(const ObjectAddress * dependent, char type, void *arg)
+add_typed_table(const ObjectAddress *dependent, char type, void *arg)
 {
 	if (dependent->classId == RelationRelationId && dependent->objectSubId == 0 && type == DEPENDENCY_NORMAL)
 		*(List **) arg = lappend_oid(*(List **) arg, dependent->objectId);
@@ -139,7 +139,7 @@ tk_find_inheritance(Oid relid, Oid parent, Oid *found)
 }
 
 bool
-tk_read_class(Oid relid, FormData_pg_class * form)
+tk_read_class(Oid relid, FormData_pg_class *form)
 {
 	HeapTuple	row = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
 

@@ -33,7 +33,7 @@ extern List *tk_parents_of(Oid relid);
 extern TransactionId tk_find_inheritance(Oid relid, Oid parent, Oid *found);
 
 /* Copies the fixed part of a relation's row in pg_class.  Returns false if the relation is gone. */
-extern bool tk_read_class(Oid relid, FormData_pg_class * form);
+extern bool tk_read_class(Oid relid, FormData_pg_class *form);
 
 /* Returns the result of a test on a relation, which it opens without a lock.  False: the relation is gone. */
 extern bool tk_test_relation(Oid relid, bool (*test) (Relation relation));

@@ -22,7 +22,7 @@ tk_publication_operations(const Publication *publication)
 }
 
 Bitmapset *
-tk_published_columns(Relation relation, const Publication *publication, const int2vector * list)
+tk_published_columns(Relation relation, const Publication *publication, const int2vector *list)
 {
 	TupleDesc	descriptor = RelationGetDescr(relation);
 	Bitmapset  *columns = NULL;

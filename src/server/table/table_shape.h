@@ -22,7 +22,7 @@
 extern int	tk_publication_operations(const Publication *publication);
 
 /* Returns the numbers of the published columns.  list: the table's column list.  Both it and "publication" may be NULL. */
-extern Bitmapset *tk_published_columns(Relation relation, const Publication *publication, const int2vector * list);
+extern Bitmapset *tk_published_columns(Relation relation, const Publication *publication, const int2vector *list);
 
 /*
  * Gives an empty description the columns with these numbers, without masks.  The caller pins the descriptor: without a

@@ -92,7 +92,7 @@ put_bytes(TkMessageBytes bytes, bool binary, Datum *values, char *nulls)
 }
 
 void
-tk_keep_record(const char *pipeline, const TkProduced *record, text * headers, bool binary)
+tk_keep_record(const char *pipeline, const TkProduced *record, text *headers, bool binary)
 {
 	static TkStatement insert = {
 		"INSERT INTO kafka.kept_record (pipeline, topic, headers, partition, producer, key, key_bytes, value, "

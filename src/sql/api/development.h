@@ -24,6 +24,6 @@ extern void tk_check_may_define(const char *what);
 extern void tk_check_may_keep(void);
 
 /* Stores a record for the view kafka.produced.  pipeline and headers may be NULL.  binary: it was given as bytea. */
-extern void tk_keep_record(const char *pipeline, const TkProduced *record, text * headers, bool binary);
+extern void tk_keep_record(const char *pipeline, const TkProduced *record, text *headers, bool binary);
 
 #endif							/* TK_DEVELOPMENT_H */

@@ -57,7 +57,7 @@ has_catalog(void)
  */
 
 PlannedStmt *
-tk_divert_restored_options(const PlannedStmt * command)
+tk_divert_restored_options(const PlannedStmt *command)
 {
 	const		CopyStmt *copy = (const CopyStmt *) command->utilityStmt;
 	PlannedStmt *diverted;

@@ -15,7 +15,7 @@
  * If the command is a dump's COPY into kafka.pipeline_table, returns the command to be run instead, and else NULL.
  * After that command, call the second function.
  */
-extern PlannedStmt * tk_divert_restored_options(const PlannedStmt * command);
+extern PlannedStmt *tk_divert_restored_options(const PlannedStmt *command);
 extern void tk_store_restored_options(void);
 
 /*

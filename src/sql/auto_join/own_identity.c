@@ -195,7 +195,7 @@ tk_follow_identity_names(void)
 
 /* Returns the name of the column whose NOT NULL the subcommand drops, or NULL. */
 static const char *
-find_nullable_column(Oid relid, const AlterTableCmd * command)
+find_nullable_column(Oid relid, const AlterTableCmd *command)
 {
 	Oid			constraint = InvalidOid;
 	Bitmapset  *columns = NULL;
@@ -244,7 +244,7 @@ release_column(Oid relid, const char *column)
 }
 
 static void
-yield_to_subcommand(AlterTableStmt * stmt, const AlterTableCmd * command)
+yield_to_subcommand(AlterTableStmt *stmt, const AlterTableCmd *command)
 {
 	Oid			relid = AlterTableLookupRelation(stmt, AccessExclusiveLock);
 	const char *column = find_nullable_column(relid, command);

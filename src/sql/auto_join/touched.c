@@ -38,7 +38,7 @@
 
 /* Returns NULL for anything but a table, and also for a temporary table and the transient heap of a rewrite. */
 static TkTouched *
-note_class(const FormData_pg_class * form, bool created)
+note_class(const FormData_pg_class *form, bool created)
 {
 	MemoryContext caller;
 	TkTouched  *table;

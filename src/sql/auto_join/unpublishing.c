@@ -194,7 +194,7 @@ needs_hook(Oid function)
 }
 
 static void
-wrap_function(FmgrHookEventType event, FmgrInfo * function, Datum *arg)
+wrap_function(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 {
 	if (previous_hook != NULL)
 		previous_hook(event, function, arg);

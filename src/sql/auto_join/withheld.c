@@ -389,8 +389,8 @@ tk_remove_stand_ins(const TkDefinition *d, Oid relid)
 void
 tk_note_detaching(const Node *stmt)
 {
-	const		AlterTableStmt *alter = (const AlterTableStmt *) stmt;
-	const		AlterTableCmd *command = IsA(stmt, AlterTableStmt) && alter->cmds != NIL ? linitial(alter->cmds) : NULL;
+	const AlterTableStmt *alter = (const AlterTableStmt *) stmt;
+	const AlterTableCmd *command = IsA(stmt, AlterTableStmt) && alter->cmds != NIL ? linitial(alter->cmds) : NULL;
 
 	if (command != NULL && command->subtype == AT_DetachPartition)
 		tk_note(TK_NOTE_DETACHING, RangeVarGetRelid(castNode(PartitionCmd, command->def)->name, NoLock, true),

@@ -50,7 +50,7 @@ tk_forget_absences(void)
  * the primary key instead, but is_sent_as_before() notices that.
  */
 static bool
-is_harmless_subcommand(const AlterTableCmd * part)
+is_harmless_subcommand(const AlterTableCmd *part)
 {
 	if (part->subtype == AT_AddConstraint)
 		return IsA(part->def, Constraint) && ((const Constraint *) part->def)->contype == CONSTR_CHECK;

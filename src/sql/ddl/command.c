@@ -52,7 +52,7 @@ is_lasting_ddl(Node *stmt)
  * for that.  An explicit cast to a length, such as ::varchar(3), is not plain, because it truncates values.
  */
 static bool
-is_plain_cast(const char *column, const ColumnDef * definition)
+is_plain_cast(const char *column, const ColumnDef *definition)
 {
 	const Node *value = definition->raw_default;
 	Node	   *last;
@@ -67,7 +67,7 @@ is_plain_cast(const char *column, const ColumnDef * definition)
 }
 
 static void
-classify_subcommand(const AlterTableStmt * stmt, const AlterTableCmd * part, TkCommand *command)
+classify_subcommand(const AlterTableStmt *stmt, const AlterTableCmd *part, TkCommand *command)
 {
 	switch (part->subtype)
 	{
@@ -108,7 +108,7 @@ classify_subcommand(const AlterTableStmt * stmt, const AlterTableCmd * part, TkC
 }
 
 static void
-classify_rename(const RenameStmt * stmt, TkCommand *command)
+classify_rename(const RenameStmt *stmt, TkCommand *command)
 {
 	ObjectType	type = stmt->renameType;
 
@@ -184,7 +184,7 @@ tk_classify(Node *stmt, TkCommand *command)
 
 /* Adds the relations with a column of a type, also within arrays, domains and other composite types. */
 static bool
-add_user_of_type(const ObjectAddress * dependent, char kind, void *users)
+add_user_of_type(const ObjectAddress *dependent, char kind, void *users)
 {
 	Oid			type = dependent->classId == TypeRelationId ? dependent->objectId : InvalidOid;
 
@@ -240,7 +240,7 @@ lacks_primary_key(Oid relid)
 static List *
 find_reindexed(const Node *stmt)
 {
-	const		RenameStmt *rename = IsA(stmt, RenameStmt) ? (const RenameStmt *) stmt : NULL;
+	const RenameStmt *rename = IsA(stmt, RenameStmt) ? (const RenameStmt *) stmt : NULL;
 	Oid			relid = RangeVarGetRelid(rename != NULL ? rename->relation : ((const IndexStmt *) stmt)->relation,
 										 NoLock, true);
 
@@ -257,7 +257,7 @@ find_reindexed(const Node *stmt)
 
 /* Returns the tables whose key DROP INDEX may change: it drops their replica identity, or they lack a primary key. */
 static List *
-find_tables_of_indexes(const DropStmt * stmt)
+find_tables_of_indexes(const DropStmt *stmt)
 {
 	List	   *tables = NIL;
 	ListCell   *lc;
@@ -287,7 +287,7 @@ find_users_of_altered_type(const Node *stmt)
  * which the command itself doesn't need.
  */
 static List *
-find_users_of_view(const RangeVar * view)
+find_users_of_view(const RangeVar *view)
 {
 	Oid			relid = view->schemaname == NULL ? RelnameGetRelid(view->relname) :
 	get_relname_relid(view->relname, LookupNamespaceNoError(view->schemaname));
@@ -319,7 +319,7 @@ tk_find_altered(const TkCommand *command)
 }
 
 static bool
-add_member_of_schema(const ObjectAddress * dependent, char kind, void *relids)
+add_member_of_schema(const ObjectAddress *dependent, char kind, void *relids)
 {
 	if (dependent->classId == RelationRelationId)
 		*(List **) relids = lappend_oid(*(List **) relids, dependent->objectId);
@@ -327,7 +327,7 @@ add_member_of_schema(const ObjectAddress * dependent, char kind, void *relids)
 }
 
 static List *
-add_named(List *relids, const RangeVar * name)
+add_named(List *relids, const RangeVar *name)
 {
 	Oid			relid = RangeVarGetRelid(name, NoLock, true);
 

@@ -20,9 +20,9 @@ typedef struct TkCommand
 	bool		remasks;		/* it may change the names or relatives by which columns are masked */
 	bool		rekeys;			/* it changes a user mapping, which holds the secret mask_key */
 	bool		reroutes;		/* it sets the options of a publication, such as publish_via_partition_root */
-	const		RangeVar *moved;	/* the table that gets or loses a parent; or NULL */
+	const RangeVar *moved;		/* the table that gets or loses a parent; or NULL */
 	List	   *parents;		/* of RangeVar: those parents */
-	const		RenameStmt *rename; /* set if it renames a column */
+	const RenameStmt *rename;	/* set if it renames a column */
 	List	   *retyped;		/* UTF-8 names of the columns in ALTER COLUMN ... TYPE */
 	List	   *computed;		/* those of them that USING gives new values, if there is a rewrite */
 	List	   *altered;		/* set of the tables and types it may alter; filled in by comparison.c */

@@ -111,7 +111,7 @@ static bool
 is_worker_or_scout(pid_t pid, Oid database)
 {
 	static const char worker[] = "transactional_kafka pipeline ";
-	const		PGPROC *process = BackendPidGetProc(pid);
+	const PGPROC *process = BackendPidGetProc(pid);
 	const char *type = process != NULL && process->databaseId == database ? GetBackgroundWorkerTypeByPid(pid) : NULL;
 
 	return type != NULL &&
@@ -242,7 +242,7 @@ check_no_active_pipeline(Oid database, const char *name)
 }
 
 static List *
-vacate_for_drop(const DropdbStmt * stmt)
+vacate_for_drop(const DropdbStmt *stmt)
 {
 	Oid			database = get_database_oid(stmt->dbname, true);
 	bool		force = find_option(stmt->options, "force") != NULL;
@@ -264,7 +264,7 @@ vacate_for_drop(const DropdbStmt * stmt)
 }
 
 static void
-vacate_template(const CreatedbStmt * stmt)
+vacate_template(const CreatedbStmt *stmt)
 {
 	DefElem    *option = find_option(stmt->options, "template");
 	const char *name = option != NULL && option->arg != NULL ? defGetString(option) : "template1";

@@ -208,7 +208,7 @@ tk_watch_object_access(ObjectAccessType access, Oid class, Oid object, int colum
  * others reviewed.
  */
 static void
-note_altered_table(const AlterTableStmt * stmt)
+note_altered_table(const AlterTableStmt *stmt)
 {
 	ListCell   *lc;
 

@@ -231,7 +231,7 @@ commits_warnings(const Node *stmt)
 
 /* Commands such as SET, LOCK and COMMIT must not take a snapshot, and may come in a failed transaction. */
 static bool
-may_change_tables(PlannedStmt * pstmt)
+may_change_tables(PlannedStmt *pstmt)
 {
 	return PlannedStmtRequiresSnapshot(pstmt) && OidIsValid(MyDatabaseId);
 }
@@ -311,8 +311,8 @@ follow_command(void *arg)
 }
 
 static void
-process_utility(PlannedStmt * pstmt, const char *text, bool read_only_tree, ProcessUtilityContext context,
-				ParamListInfo params, QueryEnvironment * environment, DestReceiver * dest, QueryCompletion * completion)
+process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree, ProcessUtilityContext context,
+				ParamListInfo params, QueryEnvironment *environment, DestReceiver *dest, QueryCompletion *completion)
 {
 	Node	   *stmt = pstmt->utilityStmt;
 	Command		command = {.what.stmt = stmt,.whole = context != PROCESS_UTILITY_SUBCOMMAND};

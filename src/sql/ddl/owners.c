@@ -36,7 +36,7 @@ PG_FUNCTION_INFO_V1(tk_keep_owner);
 
 /* Refuses DROP OWNED for a pipeline's owner.  Dropping the pipeline instead would lose what it has not sent yet. */
 void
-tk_check_drop_owned(const DropOwnedStmt * stmt)
+tk_check_drop_owned(const DropOwnedStmt *stmt)
 {
 	static TkStatement find = {
 		"SELECT name FROM kafka.pipeline WHERE owner = $1::regrole ORDER BY name LIMIT 1", 1, {OIDOID}, NULL
@@ -71,7 +71,7 @@ tk_check_drop_owned(const DropOwnedStmt * stmt)
 
 /* REASSIGN OWNED also gives the role's pipelines to the new owner. */
 void
-tk_follow_owners(const ReassignOwnedStmt * stmt)
+tk_follow_owners(const ReassignOwnedStmt *stmt)
 {
 	static TkStatement follow = {
 		"UPDATE kafka.pipeline p SET owner = $2::regrole, generation = generation + 1 "

@@ -10,7 +10,7 @@
 #include "nodes/parsenodes.h"
 
 /* Call the first before DROP OWNED, and the second after REASSIGN OWNED. */
-extern void tk_check_drop_owned(const DropOwnedStmt * stmt);
-extern void tk_follow_owners(const ReassignOwnedStmt * stmt);
+extern void tk_check_drop_owned(const DropOwnedStmt *stmt);
+extern void tk_follow_owners(const ReassignOwnedStmt *stmt);
 
 #endif							/* TK_OWNERS_H */

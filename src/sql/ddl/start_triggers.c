@@ -80,7 +80,7 @@ needs_hook(Oid function)
 }
 
 static void
-count_trigger(FmgrHookEventType event, FmgrInfo * function, Datum *arg)
+count_trigger(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
 {
 	if (previous_hook != NULL)
 		previous_hook(event, function, arg);

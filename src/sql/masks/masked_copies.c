@@ -265,14 +265,14 @@ find_category(Oid relid, const char *name)
 
 /* A new column counts as a copy only if its type is of the same category: a boolean email_verified is no copy. */
 void
-tk_warn_of_copied_columns(const TkDefinition *d, const AlterTableStmt * stmt, Oid relid)
+tk_warn_of_copied_columns(const TkDefinition *d, const AlterTableStmt *stmt, Oid relid)
 {
 	const ListCell *each;
 	ListCell   *lc;
 
 	foreach(each, stmt->cmds)
 	{
-		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, each);
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, each);
 		char	   *column = command->subtype == AT_AddColumn ? castNode(ColumnDef, command->def)->colname : NULL;
 		List	   *hidden = column != NULL ? tk_hidden_columns(d, relid) : NIL;
 		const char *original = NULL;

@@ -19,7 +19,7 @@ extern List *tk_find_source_tables(const Node *stmt);
  * kafka.masked_topic lists for the new table's topic.
  */
 extern void tk_warn_of_copied_table(const TkDefinition *d, Oid relid, const List *sources, const List *remembered);
-extern void tk_warn_of_copied_columns(const TkDefinition *d, const AlterTableStmt * stmt, Oid relid);
+extern void tk_warn_of_copied_columns(const TkDefinition *d, const AlterTableStmt *stmt, Oid relid);
 
 /* Before the commit: stores a warning for each copy that is still sent in clear.  Needs no SPI. */
 extern void tk_store_clear_copies(void);

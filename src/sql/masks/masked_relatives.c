@@ -77,7 +77,7 @@ tk_load_lasting_sources(const TkDefinition *d, Oid relid)
 
 /* Returns what tk_tables_above() would have returned before the command. */
 static List *
-list_formerly_above(Oid relid, const TkRelinking * change)
+list_formerly_above(Oid relid, const TkRelinking *change)
 {
 	List	   *above = list_make1_oid(relid);
 
@@ -93,7 +93,7 @@ list_formerly_above(Oid relid, const TkRelinking * change)
 }
 
 TkMaskSources
-tk_load_former_sources(const TkDefinition *d, Oid relid, const TkRelinking * change)
+tk_load_former_sources(const TkDefinition *d, Oid relid, const TkRelinking *change)
 {
 	TkMaskSources sources = tk_load_lasting_sources(d, relid);
 	List	   *relatives = list_formerly_above(relid, change);
@@ -203,7 +203,7 @@ tk_keep_masks(const TkDefinition *d, Oid relid, const List *columns, bool warns)
  * lapse, and a table that was sent as an ancestor, because its own masks weren't in force.
  */
 List *
-tk_list_exposed_relatives(const TkDefinition *d, const TkRelinking * change)
+tk_list_exposed_relatives(const TkDefinition *d, const TkRelinking *change)
 {
 	List	   *moved = tk_tables_below(list_make1_oid(change->relid));
 	List	   *left = tk_tables_above(change->lost);

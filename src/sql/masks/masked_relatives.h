@@ -17,7 +17,7 @@ typedef struct TkRelinking
 	Oid			relid;
 	List	   *gained;			/* OIDs */
 	List	   *lost;
-}			TkRelinking;
+} TkRelinking;
 
 /* Returns the table whose name and masks count for the rows of this one. */
 extern Oid	tk_find_judged_table(const TkDefinition *d, Oid relid);
@@ -29,7 +29,7 @@ extern List *tk_list_judged_tables(const TkDefinition *d, Oid top);
 extern TkMaskSources tk_load_lasting_sources(const TkDefinition *d, Oid relid);
 
 /* The same, but with the relatives that the table had before the command. */
-extern TkMaskSources tk_load_former_sources(const TkDefinition *d, Oid relid, const TkRelinking * change);
+extern TkMaskSources tk_load_former_sources(const TkDefinition *d, Oid relid, const TkRelinking *change);
 
 /* Were the rows of a former child of this parent sent as those of an ancestor?  Returns that ancestor, or Invalid. */
 extern Oid	tk_find_former_root(const TkDefinition *d, Oid parent);
@@ -41,7 +41,7 @@ extern void tk_keep_masks(const TkDefinition *d, Oid relid, const List *columns,
  * Call the first function before any mask follows the command, and the second one with its result afterwards.  Then no
  * "truncate" shows more of the table's former or present relatives than they showed before.
  */
-extern List *tk_list_exposed_relatives(const TkDefinition *d, const TkRelinking * change);
+extern List *tk_list_exposed_relatives(const TkDefinition *d, const TkRelinking *change);
 extern void tk_guard_relatives(const List *exposed, bool warns);
 
 /* A new rule that hides more of these tables than a relative's kept mask wins.  A new table has no former rules. */

@@ -399,7 +399,7 @@ tk_warn_at_return(const TkDefinition *d, Oid relid, const char *column)
 static Oid
 find_created_table(Node *stmt)
 {
-	const		RangeVar *name = IsA(stmt, CreateStmt) ? ((CreateStmt *) stmt)->relation :
+	const RangeVar *name = IsA(stmt, CreateStmt) ? ((CreateStmt *) stmt)->relation :
 	IsA(stmt, CreateTableAsStmt) ? ((CreateTableAsStmt *) stmt)->into->rel : NULL;
 	Oid			relid;
 
@@ -413,7 +413,7 @@ find_created_table(Node *stmt)
 }
 
 static List *
-add_table_by_name(List *tables, const RangeVar * name)
+add_table_by_name(List *tables, const RangeVar *name)
 {
 	return lappend_oid(tables, RangeVarGetRelid(name, NoLock, true));
 }
@@ -435,14 +435,14 @@ find_namesakes(const char *name)
 }
 
 static List *
-find_altered_tables(const AlterTableStmt * stmt)
+find_altered_tables(const AlterTableStmt *stmt)
 {
 	List	   *result = NIL;
 	ListCell   *lc;
 
 	foreach(lc, stmt->cmds)
 	{
-		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 		AlterTableType type = command->subtype;
 
 		if (type == AT_AttachPartition || type == AT_DetachPartition || type == AT_DetachPartitionFinalize)
@@ -461,7 +461,7 @@ find_altered_tables(const AlterTableStmt * stmt)
 static List *
 find_changed_tables(Node *stmt)
 {
-	const		RenameStmt *rename = IsA(stmt, RenameStmt) ? (RenameStmt *) stmt : NULL;
+	const RenameStmt *rename = IsA(stmt, RenameStmt) ? (RenameStmt *) stmt : NULL;
 	const		AlterObjectSchemaStmt *move = IsA(stmt, AlterObjectSchemaStmt) ? (AlterObjectSchemaStmt *) stmt : NULL;
 
 	if (IsA(stmt, AlterTableStmt))
@@ -527,7 +527,7 @@ tk_remember_unlisted(const TkDefinition *d, const TkTouched *table, const List *
 void
 tk_follow_masked_topics(Node *stmt, const List *sources)
 {
-	const		AlterTableStmt *alter = IsA(stmt, AlterTableStmt) ? (AlterTableStmt *) stmt : NULL;
+	const AlterTableStmt *alter = IsA(stmt, AlterTableStmt) ? (AlterTableStmt *) stmt : NULL;
 	Oid			created = find_created_table(stmt);
 	List	   *changed = find_changed_tables(stmt);
 	Oid			altered = alter != NULL ? RangeVarGetRelid(alter->relation, NoLock, true) : InvalidOid;

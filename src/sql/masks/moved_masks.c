@@ -85,7 +85,7 @@ collect_masks(const TkDefinition *d, const List *relids, bool removed_too)
  * their type.  An ancestor's mask counts too: it may have dropped the column alone, and still mask that name.
  */
 static void
-follow_column(const RenameStmt * stmt)
+follow_column(const RenameStmt *stmt)
 {
 	List	   *table = list_make1_oid(RangeVarGetRelid(stmt->relation, NoLock, true));
 	List	   *below = tk_tables_below(table);
@@ -186,7 +186,7 @@ tk_note_dropped_table(Oid relid)
 
 /* This function and the next one enclose the copying of masks: see tk_list_exposed_relatives(). */
 static List *
-list_exposed(const List *ruled_pipelines, const TkRelinking * change)
+list_exposed(const List *ruled_pipelines, const TkRelinking *change)
 {
 	List	   *exposed = NIL;
 	const ListCell *lc;
@@ -264,7 +264,7 @@ was_sent_with_root(const TkDefinition *d, Oid relid, Oid parent)
 /* keep: one of the functions of ruled_names.h */
 static void
 follow_rules(const Pipelines *pipelines, void (*keep) (const TkDefinition *, const TkRelinking *, Oid),
-			 const TkRelinking * change, Oid parent)
+			 const TkRelinking *change, Oid parent)
 {
 	ListCell   *lc;
 
@@ -287,7 +287,7 @@ follow_rules(const Pipelines *pipelines, void (*keep) (const TkDefinition *, con
  * other columns.  If it was sent under its own name, it keeps all its masks, and the ancestors' only fill the gaps.
  */
 static void
-keep_masks(const Pipelines *pipelines, const TkRelinking * change, Oid parent)
+keep_masks(const Pipelines *pipelines, const TkRelinking *change, Oid parent)
 {
 	Oid			relid = change->relid;
 	List	   *above = tk_tables_above(list_make1_oid(parent));
@@ -308,7 +308,7 @@ keep_masks(const Pipelines *pipelines, const TkRelinking * change, Oid parent)
 }
 
 static void
-add_link(TkRelinking * change, List **parents, const AlterTableStmt * stmt, Node *named)
+add_link(TkRelinking *change, List **parents, const AlterTableStmt *stmt, Node *named)
 {
 	Oid			altered = RangeVarGetRelid(stmt->relation, NoLock, true);
 	bool		is_parent = IsA(named, PartitionCmd);
@@ -329,14 +329,14 @@ add_link(TkRelinking * change, List **parents, const AlterTableStmt * stmt, Node
 
 /* One command can exchange the parents, as in ALTER TABLE admins NO INHERIT users, INHERIT staff. */
 static TkRelinking
-read_relinking(const AlterTableStmt * stmt)
+read_relinking(const AlterTableStmt *stmt)
 {
 	TkRelinking change = {0};
 	ListCell   *lc;
 
 	foreach(lc, stmt->cmds)
 	{
-		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 
 		if (command->subtype == AT_DetachPartition || command->subtype == AT_DetachPartitionFinalize ||
 			command->subtype == AT_DropInherit)
@@ -349,7 +349,7 @@ read_relinking(const AlterTableStmt * stmt)
 }
 
 static void
-follow_relatives(const AlterTableStmt * stmt)
+follow_relatives(const AlterTableStmt *stmt)
 {
 	TkRelinking change = read_relinking(stmt);
 	Pipelines	pipelines;

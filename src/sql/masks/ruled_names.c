@@ -368,7 +368,7 @@ find_own_topic(const TkDefinition *d, Oid relid)
 
 /* A partition has no options yet, so it is its former root's ignore_warnings that can silence the warning. */
 void
-tk_keep_detached_hidden(const TkDefinition *d, const TkRelinking * change, Oid parent)
+tk_keep_detached_hidden(const TkDefinition *d, const TkRelinking *change, Oid parent)
 {
 	Oid			relid = change->relid;
 	Oid			root = tk_find_former_root(d, parent);
@@ -429,7 +429,7 @@ tk_may_have_rows_below(Oid relid)
 
 /* An empty table has nothing to reveal, and a partition or an unsent child is like rows inserted into the parent. */
 void
-tk_keep_attached_hidden(const TkDefinition *d, const TkRelinking * change, Oid parent)
+tk_keep_attached_hidden(const TkDefinition *d, const TkRelinking *change, Oid parent)
 {
 	Oid			relid = change->relid;
 	ListCell   *lc;

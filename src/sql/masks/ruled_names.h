@@ -30,8 +30,8 @@ extern bool tk_is_new_relation(Relation relation);
 extern bool tk_may_have_rows_below(Oid relid);
 
 /* The table of the change has lost or got this parent. */
-extern void tk_keep_detached_hidden(const TkDefinition *d, const TkRelinking * change, Oid parent);
-extern void tk_keep_attached_hidden(const TkDefinition *d, const TkRelinking * change, Oid parent);
+extern void tk_keep_detached_hidden(const TkDefinition *d, const TkRelinking *change, Oid parent);
+extern void tk_keep_attached_hidden(const TkDefinition *d, const TkRelinking *change, Oid parent);
 
 /* The table has kept its parents, but a publication or an option has its rows sent as theirs from now on. */
 extern void tk_keep_rerouted_hidden(const TkDefinition *d, Oid relid);

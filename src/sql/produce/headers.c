@@ -91,7 +91,7 @@ tk_keep_headers(const Jsonb *headers)
 
 /* The record's own headers stay a text, because jsonb would lose their order and their repeated names. */
 text *
-tk_add_kept_headers(text * json, const TkBuffer *parsed, int n)
+tk_add_kept_headers(text *json, const TkBuffer *parsed, int n)
 {
 	const TkNote *note = tk_find_note(TK_NOTE_HEADERS, InvalidOid, InvalidOid);
 	Jsonb	   *kept;

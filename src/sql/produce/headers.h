@@ -24,6 +24,6 @@ extern char *tk_header_name(TkMessageBytes name);
 extern void tk_keep_headers(const Jsonb *headers);
 
 /* Returns those headers, followed by a record's own, which may be NULL.  parsed, n: by tk_parse_headers(). */
-extern text * tk_add_kept_headers(text * json, const TkBuffer *parsed, int n);
+extern text *tk_add_kept_headers(text *json, const TkBuffer *parsed, int n);
 
 #endif							/* TK_PRODUCE_HEADERS_H */

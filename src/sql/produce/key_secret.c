@@ -131,7 +131,7 @@ tk_make_stored_key(void)
 }
 
 void
-tk_derive_key(uint32 id, const bytea * stored, uint8 key[TK_KEY_SIZE])
+tk_derive_key(uint32 id, const bytea *stored, uint8 key[TK_KEY_SIZE])
 {
 	const uint8 *bytes = (const uint8 *) VARDATA_ANY(stored);
 	bytea	   *secret;

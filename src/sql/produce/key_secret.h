@@ -12,10 +12,10 @@
 #define TK_KEY_SIZE 32
 
 /* Returns a new value for kafka.produce_key.key. */
-extern bytea * tk_make_stored_key(void);
+extern bytea *tk_make_stored_key(void);
 
 /* Computes the signing key for such a value.  Needs a transaction. */
-extern void tk_derive_key(uint32 id, const bytea * stored, uint8 key[TK_KEY_SIZE]);
+extern void tk_derive_key(uint32 id, const bytea *stored, uint8 key[TK_KEY_SIZE]);
 
 /* Called after a utility statement: raises an error if it has emptied kafka.key_secret. */
 extern void tk_guard_key_secret(const Node *stmt);

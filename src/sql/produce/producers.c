@@ -26,7 +26,7 @@ typedef struct Production
 } Production;
 
 static void
-set_lock_tag(LOCKTAG * tag, Oid catalog, int32 pipeline_id)
+set_lock_tag(LOCKTAG *tag, Oid catalog, int32 pipeline_id)
 {
 	SET_LOCKTAG_OBJECT(*tag, MyDatabaseId, catalog, (Oid) pipeline_id, TK_LOCK_PRODUCTION);
 }

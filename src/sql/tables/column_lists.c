@@ -32,7 +32,7 @@ typedef struct Released
 } Released;
 
 static bool
-is_listed(const int2vector * list, AttrNumber column)
+is_listed(const int2vector *list, AttrNumber column)
 {
 	for (int i = 0; list != NULL && i < list->dim1; i++)
 	{
@@ -89,7 +89,7 @@ release_dependency(List *released, Oid publication, Oid relid, int column)
  * stays.
  */
 static List *
-find_changed_columns(const TkSentTable *table, const int2vector * list, const AlterTableStmt * stmt)
+find_changed_columns(const TkSentTable *table, const int2vector *list, const AlterTableStmt *stmt)
 {
 	List	   *changed = NIL;
 	int			left = list->dim1;
@@ -97,7 +97,7 @@ find_changed_columns(const TkSentTable *table, const int2vector * list, const Al
 
 	foreach(lc, stmt->cmds)
 	{
-		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 		bool		drops = command->subtype == AT_DropColumn;
 		AttrNumber	column;
 
@@ -113,12 +113,12 @@ find_changed_columns(const TkSentTable *table, const int2vector * list, const Al
 }
 
 List *
-tk_release_listed_columns(List *released, const TkSentTable *table, const AlterTableStmt * stmt)
+tk_release_listed_columns(List *released, const TkSentTable *table, const AlterTableStmt *stmt)
 {
 	for (int i = 0; table->d->publication == NULL && i < TK_OPERATIONS; i++)
 	{
 		Oid			publication = tk_find_owned_publication(table->d->pipeline_id, i);
-		const		int2vector *list = tk_column_list(table->relid, publication);
+		const int2vector *list = tk_column_list(table->relid, publication);
 		List	   *changed = list != NULL ? find_changed_columns(table, list, stmt) : NIL;
 		ListCell   *lc;
 
@@ -191,7 +191,7 @@ tk_replace_filter(const TkSentTable *table, const Node *filter)
 
 /* Writes the list without a column, or with it at the end. */
 static void
-store_list(HeapTuple member, const int2vector * list, AttrNumber column, bool listed)
+store_list(HeapTuple member, const int2vector *list, AttrNumber column, bool listed)
 {
 	int16	   *numbers = palloc((list->dim1 + 1) * sizeof(int16));
 	int			n = 0;
@@ -213,7 +213,7 @@ tk_list_new_column(const TkDefinition *d, Oid relid, AttrNumber column)
 	for (int i = 0; i < TK_OPERATIONS; i++)
 	{
 		Oid			publication = tk_find_owned_publication(d->pipeline_id, i);
-		const		int2vector *list = tk_column_list(relid, publication);
+		const int2vector *list = tk_column_list(relid, publication);
 		HeapTuple	row;
 		ObjectAddress member;
 		ObjectAddress listed;
@@ -239,7 +239,7 @@ tk_unlist_column(Oid relid, AttrNumber column)
 	for (int i = 0; i < members->n_members; i++)
 	{
 		HeapTuple	member = &members->members[i]->tuple;
-		const		int2vector *list = tk_column_list(relid, ((Form_pg_publication_rel) GETSTRUCT(member))->prpubid);
+		const int2vector *list = tk_column_list(relid, ((Form_pg_publication_rel) GETSTRUCT(member))->prpubid);
 
 		if (is_listed(list, column))
 			store_list(member, list, column, false);

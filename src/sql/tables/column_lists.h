@@ -16,7 +16,7 @@
 #include "sql/tables/sent.h"
 
 /* Before the command, for each sent table whose columns it changes.  Appends to the list for the next function. */
-extern List *tk_release_listed_columns(List *released, const TkSentTable *table, const AlterTableStmt * stmt);
+extern List *tk_release_listed_columns(List *released, const TkSentTable *table, const AlterTableStmt *stmt);
 
 /* The same for a column of a relay's copy, also in a row filter.  The caller must then replace that filter. */
 extern List *tk_release_column(List *released, const TkSentTable *table, AttrNumber column);

@@ -114,7 +114,7 @@ check_drop(const TkSentTable *table, const char *column)
 }
 
 List *
-tk_release_copies(List *released, const List *altered, const AlterTableStmt * stmt)
+tk_release_copies(List *released, const List *altered, const AlterTableStmt *stmt)
 {
 	ListCell   *each;
 	ListCell   *lc;
@@ -125,7 +125,7 @@ tk_release_copies(List *released, const List *altered, const AlterTableStmt * st
 
 		foreach(lc, stmt->cmds)
 		{
-			const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+			const AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 			bool		drops = command->subtype == AT_DropColumn &&
 			(stmt->relation->inh || RangeVarGetRelid(stmt->relation, NoLock, true) == table->relid);
 
@@ -217,7 +217,7 @@ check_key_is_sent(const TkSentTable *table)
 }
 
 void
-tk_refit_copies(const List *altered, const AlterTableStmt * stmt)
+tk_refit_copies(const List *altered, const AlterTableStmt *stmt)
 {
 	Privileged	saved;
 	ListCell   *each;
@@ -228,7 +228,7 @@ tk_refit_copies(const List *altered, const AlterTableStmt * stmt)
 	{
 		foreach(lc, stmt->cmds)
 		{
-			const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+			const AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 
 			if (command->subtype == AT_DropColumn)
 				forget_dropped_columns(lfirst(each));

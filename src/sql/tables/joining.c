@@ -317,9 +317,9 @@ find_command_objects(void)
 
 /* DETACH PARTITION ... CONCURRENTLY has several transactions, and is left to the worker. */
 List *
-tk_find_joining_tables(const Node *stmt, const RangeVar * moved)
+tk_find_joining_tables(const Node *stmt, const RangeVar *moved)
 {
-	const		AlterTableCmd *first = moved != NULL ? linitial(((const AlterTableStmt *) stmt)->cmds) : NULL;
+	const AlterTableCmd *first = moved != NULL ? linitial(((const AlterTableStmt *) stmt)->cmds) : NULL;
 
 	if (first != NULL && (first->subtype != AT_DetachPartition || !castNode(PartitionCmd, first->def)->concurrent))
 		return list_make1_oid(RangeVarGetRelid(moved, NoLock, true));

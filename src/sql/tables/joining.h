@@ -29,7 +29,7 @@ extern List *tk_request_locked_joins(const TkDefinition *d, const List *relids, 
  * published, and needs SPI and the user's search_path.  The second one takes them to a pipeline, in a privileged
  * section.  moved: the table that gets or loses a parent, or NULL.
  */
-extern List *tk_find_joining_tables(const Node *stmt, const RangeVar * moved);
+extern List *tk_find_joining_tables(const Node *stmt, const RangeVar *moved);
 extern void tk_follow_joining_tables(const TkDefinition *d, const List *relids);
 
 /* Before the commit: tries again for the tables that others could write to.  Needs no SPI. */
