@@ -235,7 +235,8 @@ figures:
 	@test/bench/publish
 
 indent:
-	@test/indent $$(ls $(C_FILES) $(H_FILES) test/unit/*.[ch] test/bench/*.c | grep -vxFf test/unlinted)
+	@test/indent $$(ls $(C_FILES) $(H_FILES) test/unit/*.[ch] test/bench/*.c test/t/tools/*.c | \
+		grep -vxFf test/unlinted)
 
 # Unit tests: the files that know no server, with the sanitizers.  Each program prints "N passed, N failed" last.
 UNIT = build/unit

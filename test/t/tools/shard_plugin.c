@@ -90,7 +90,7 @@ void
 _PG_output_plugin_init(OutputPluginCallbacks *callbacks)
 {
 	LogicalOutputPluginInit init = (LogicalOutputPluginInit)
-		load_external_function(psprintf("%s/pgoutput", pkglib_path), "_PG_output_plugin_init", true, NULL);
+	load_external_function(psprintf("%s/pgoutput", pkglib_path), "_PG_output_plugin_init", true, NULL);
 
 	init(callbacks);
 	pgoutput_change = callbacks->change_cb;
