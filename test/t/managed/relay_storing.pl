@@ -81,6 +81,9 @@ like(set_store($_), qr/ERROR.*option "store"/s, "the value $_ is refused")
 create_pipeline($relay, 'st', options => { include => '.*', topic_partitions => 1, toast => 'fetch',
 	tables => { outbox => { route => 'outbox' } } });
 is(warnings_after(), '', 'a new relay has no warnings');
+like(try_sql($relay, qq(UPDATE kafka.relay_table SET $_ WHERE "table" = 'kept'::regclass)),
+	qr/violates check constraint "relay_table_mode"/, "a stored copy refuses $_, which gives no mode")
+  foreach 'keeps_rows = false', 'is_supplied = true', 'is_switching = true';
 
 is(warnings_after(<<'SQL'), '', 'nor have tables that come with rows');
 BEGIN;
