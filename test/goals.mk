@@ -5,6 +5,7 @@
 ##   make deb                Debian packages, in build/deb
 ##   make dist               the archive of the last commit, for PGXN and for rpm/transactional_kafka.spec, in
 ##                           build/dist
+##   make site               the manual as a web site with navigation and search, in build/site/html
 ##   make demo               shows what the extension does, on servers of its own
 ##   make demo-relay         shows a relay that stores no rows: it loses its disk, and its source is migrated under load
 ##
@@ -84,7 +85,7 @@ ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
 OWN_GOALS = check check-more check-all times quick lint cassert updates stored-records demo deb dist bench bounds \
 	matrix packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs \
 	simulate indent bench-short peers figures connectors frameworks applications neighbours citus \
-	container demo-relay old-libcurl relayed-scenarios operated-relay night year schema help $(ONE_TEST)
+	container demo-relay old-libcurl relayed-scenarios operated-relay night year schema site help $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
 .PHONY: $(MAKECMDGOALS)
@@ -125,6 +126,9 @@ schema:
 	@src/relay/receiver/generate
 	@folder=$$(mktemp -d) && trap 'rm -r "$$folder"' EXIT && { [ "$$(id -u)" != 0 ] || chown postgres: "$$folder"; } && \
 		TK_SCHEMA=$$folder/schema.txt test/check tap upgrade/current_schema.pl && cp "$$folder/schema.txt" doc/
+
+site:
+	@test/site
 
 demo:
 	@test/demo

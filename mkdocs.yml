@@ -1,0 +1,58 @@
+# The manual as a web site. "make site" copies the pages into docs_dir, and builds it.
+site_name: transactional_kafka
+site_description: Committed PostgreSQL transactions in Apache Kafka, exactly once and in commit order
+docs_dir: build/site/pages
+site_dir: build/site/html
+strict: true
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+theme:
+  name: readthedocs
+  highlightjs: false  # it would come from another host
+  navigation_depth: 2
+
+extra_css: [site.css]
+
+markdown_extensions:
+  - toc: {permalink: '#'}
+
+nav:
+  - Start:
+      - Overview: README.md
+      - doc/installing.md
+      - doc/connecting.md
+      - doc/debezium.md
+      - doc/guarantees.md
+      - doc/limits.md
+  - Send:
+      - doc/tables.md
+      - doc/topics.md
+      - doc/records.md
+      - doc/formats.md
+      - doc/produce.md
+      - doc/applications.md
+  - Run a relay:
+      - doc/container.md
+      - doc/managed.md
+      - doc/relay.md
+      - doc/relay_by_hand.md
+  - Operate:
+      - doc/production.md
+      - doc/runbook.md
+      - doc/repair.md
+      - doc/servers.md
+      - doc/performance.md
+  - Look up:
+      - doc/reference.md
+      - doc/glossary.md
+      - doc/tested.md
+      - CHANGELOG.md
+  - The project:
+      - CONTRIBUTING.md
+      - test/bench/README.md
+      - SECURITY.md
