@@ -2,9 +2,12 @@
  * resync_supplied.c
  *	  The part of kafka.resync_where() for the leaves that a relay doesn't store.
  *
- * The relay's role at the source has more rights than the caller, so the condition never goes there.  The session reads
- * all ranges, and runs a query of the caller over the rows of each.  Column privileges and policies don't apply to
- * those rows, so the caller must be allowed to read the whole table.
+ * The rows of such a "supplied" leaf exist only at the relay's source.  The relay's role there has more rights than the
+ * caller, so the caller's condition is never sent to the source.  Instead the session reads the whole leaf, a range of
+ * rows at a time, and evaluates the condition on the relay.  It stores the keys of the matching rows in
+ * kafka.relay_wanted, and the relay then reads these rows again for the pipeline (server/relayed/supplied.h).
+ *
+ * Column privileges and row security don't apply to rows in memory, so the caller must be allowed to read all of them.
  */
 #include "postgres.h"
 
@@ -30,7 +33,7 @@
 
 #define STORE_HINT "Add that table to the relay's option \"store\"."
 
-/* The call waits for the rows whenever it has asked for so many. */
+/* When this many keys have matched, the call has their rows sent before it reads on. */
 #define WANTED_MOST 50000
 
 typedef struct Search
@@ -54,7 +57,7 @@ check_reader(Oid relid)
 				 errhint(STORE_HINT)));
 }
 
-/* The list of a plan has a table once for each use, so the first use of this one is that of the query itself. */
+/* relationOids lists a table once for each use.  The query's own FROM is one use, and is taken out first. */
 void
 tk_refuse_supplied_subqueries(Oid relid, const char *condition)
 {
@@ -75,7 +78,7 @@ tk_refuse_supplied_subqueries(Oid relid, const char *condition)
 	SPI_freeplan(plan);
 }
 
-/* The rows get the type of the named table, because a child may have more columns. */
+/* Returns the leaf's rows as an array of the root's row type.  An inheritance child loses its further columns. */
 static Datum
 make_row_array(Relation root, Relation leaf, const List *rows)
 {
@@ -91,6 +94,7 @@ make_row_array(Relation root, Relation leaf, const List *rows)
 										   TYPALIGN_DOUBLE));
 }
 
+/* Evaluates the condition for the rows of one range, and adds the keys of those that match to search->matches. */
 static void
 find_matches(Relation leaf, const List *rows, const List *keys, void *arg)
 {
@@ -135,6 +139,7 @@ check_scan(TkSourceScan *scan)
 				 failure != NULL ? errhint("See the view kafka.relay_tables.") : errhint(STORE_HINT)));
 }
 
+/* Asks the relay for the rows that have matched, commits, and waits until the pipeline has sent them. */
 static void
 send_matches(const TkDefinition *d, Search *search)
 {

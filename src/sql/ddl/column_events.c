@@ -1,6 +1,8 @@
 /*
  * column_events.c
- *	  The table kafka.column_event.  The application's DDL writes here, so it has no key on which that DDL could wait.
+ *	  Reads and writes the table kafka.column_event.
+ *
+ * The application's DDL writes to this table.  So it has no unique key, on which one migration could wait for another.
  */
 #include "postgres.h"
 
@@ -11,7 +13,7 @@
 
 #define EVENTS "column_event"
 
-/* The list of cells ends at the first text that is NULL. */
+/* A NULL text gives a cell without a name, which ends the list.  So a NULL event or column matches all rows. */
 #define TEXT_CELL(name, text) TK_CELL((text) ? (name) : NULL, CStringGetTextDatum((text) ? (text) : ""))
 #define CELLS(d, relid, event, name) \
 	TK_CELLS(TK_OF_PIPELINE((d)->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)), \

@@ -9,14 +9,17 @@
 
 #include "server/catalog/catalog.h"
 
-/* The key had a column of this name, in clear.  The warning rule_lost is about the column with this number. */
+/*
+ * The events.  TK_LEFT_KEY: a column of this name was in the table's key, without a mask.  TK_LOST_RULE: the warning
+ * rule_lost names this column, which is given by its attnum as text.
+ */
 #define TK_LEFT_KEY "left_key"
 #define TK_LOST_RULE "lost_rule"
 
 extern void tk_store_column_event(const TkDefinition *d, Oid relid, const char *event, const char *column);
 extern bool tk_has_column_event(const TkDefinition *d, Oid relid, const char *event, const char *column);
 
-/* Returns the columns (char *) that had the event.  NULL stands for all events. */
+/* Deletes the table's events of this kind, or all if "event" is NULL.  Returns their columns (char *). */
 extern List *tk_take_column_events(const TkDefinition *d, Oid relid, const char *event);
 
 #endif							/* TK_COLUMN_EVENTS_H */

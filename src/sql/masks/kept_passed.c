@@ -1,8 +1,15 @@
 /*
  * kept_passed.c
- *	  Passes kept masks to a table's successor, to its former relatives and to its new root.
+ *	  Passes a table's kept masks on to the tables that take over its name or its rows.
  *
- * Nobody has chosen the mask of the receiving table either, so that mask is a kept one too.
+ * If a column loses the name by which one of the pipeline's column_rules has hidden it, the rule's mask is stored in
+ * the table's option "mask", and marked as "kept" (kept_hidden.c):
+ *
+ *	ALTER TABLE users RENAME email TO contact;		-- the rule was for "email"; "contact" gets a kept mask
+ *
+ * Later DDL can give that mask to another table: a new table named users, a partition that is detached from users, or a
+ * table to which users is attached.  No user has chosen the mask there either, so it is marked as kept there too.
+ * kept_hidden.h says what each function does.
  */
 #include "postgres.h"
 
@@ -14,7 +21,11 @@
 #include "sql/masks/kept_hidden.h"
 #include "sql/masks/masked.h"
 
-/* If the table lacks such a column, a swap omits all its new columns in that one's place (auto_join/inherited.c). */
+/*
+ * Gives a table the kept masks of the one whose name it has taken, for the columns that it has and doesn't mask itself.
+ * If the table lacks such a column, any of its new columns may have that column's values.  auto_join/inherited.c omits
+ * all new columns in that case, and their masks are marked as kept here.
+ */
 void
 tk_inherit_kept_masks(const TkDefinition *d, Oid relid, Jsonb *masks, Jsonb *kept, const List *former_columns)
 {
@@ -47,6 +58,10 @@ tk_inherit_kept_masks(const TkDefinition *d, Oid relid, Jsonb *masks, Jsonb *kep
 	tk_add_kept_names(d, relid, kept);
 }
 
+/*
+ * Adds masks of the tables "from" to this table.  A mask that is a kept one there is marked as kept here, but only if
+ * the call has added or changed it.  So a mask that a user has set for this table is not marked.
+ */
 void
 tk_copy_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new, const List *from)
 {
@@ -73,6 +88,7 @@ tk_copy_masks(const TkDefinition *d, Oid relid, Jsonb *others, Jsonb *new, const
 	}
 }
 
+/* Warns again of the table's kept masks for the columns that its new parent has too, because they now hide those. */
 void
 tk_renew_kept_warning(const TkDefinition *d, Oid relid, Oid parent)
 {
@@ -88,7 +104,11 @@ tk_renew_kept_warning(const TkDefinition *d, Oid relid, Oid parent)
 		tk_mark_kept_masks(d, relid, names, true);
 }
 
-/* The root gets the mask that is in force, because its own would come before the stricter one of another partition. */
+/*
+ * Moves the kept masks of a table to the root under whose name it is now sent.  The root gets the mask that is in force
+ * for its column, which may be another partition's.  A table's own mask overrides those of its relatives.  So if this
+ * partition's "truncate" were moved as it is, it would override the "omit" of another partition.
+ */
 void
 tk_move_kept_masks(const TkDefinition *d, Oid relid, Oid root)
 {
@@ -104,7 +124,7 @@ tk_move_kept_masks(const TkDefinition *d, Oid relid, Oid root)
 	{
 		const TkColumnMask *column = tk_column_by_name(columns, lfirst(lc));
 
-		/* A child may have more columns than its parent. */
+		/* An inheritance child keeps the mask of a column that the root lacks. */
 		if (column->number == 0 && get_attnum(relid, lfirst(lc)) > 0)
 			continue;
 		if (column->mask != NULL && !tk_has_option(tk_load_mask_option(d, root), lfirst(lc)))

@@ -1,6 +1,10 @@
 /*
  * kept_replaced.c
  *	  Lets a kept mask give way to a rule that hides at least as much, or to a mask that a user sets for its column.
+ *
+ * A kept mask is a rule's mask that was stored in a table's option "mask" when DDL took the matching name away
+ * (kept_hidden.c).  A table's masks override the rules, but no user has chosen this one.  So it must not override a
+ * stricter rule.  kept_hidden.h says what each function does.
  */
 #include "postgres.h"
 
@@ -24,7 +28,10 @@ find_covering_rule(const TkDefinition *d, Oid relid, const char *name)
 	return rule;
 }
 
-/* A migration that is rolled back leaves no mask, unless descendants may need it. */
+/*
+ * Marks the mask under the new name as kept.  If a rule hides the new name at least as well, as when a rename is
+ * undone, the mask is removed instead.  It stays if the table has partitions or children, which may depend on it.
+ */
 void
 tk_rename_kept_hidden(const TkDefinition *d, Oid relid, const char *from, const char *to)
 {
@@ -61,7 +68,7 @@ tk_tighten_kept_masks(const TkDefinition *before, const TkDefinition *d)
 	}
 }
 
-/* Hints repeat all masks of a table, so the same mask remains a kept one. */
+/* Our hints propose calls that repeat all masks of a table.  So only a different mask counts as the user's choice. */
 void
 tk_note_chosen_masks(const TkDefinition *d, Oid relid, Jsonb *options)
 {

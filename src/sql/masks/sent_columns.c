@@ -1,15 +1,17 @@
 /*
  * sent_columns.c
- *	  Says which existing columns a call or a migration reveals or hides.
+ *	  Tells the user which existing columns a call or a migration reveals or hides.
  *
  *	SELECT kafka.alter_pipeline('shop', '{"column_rules": [...]}');		-- the list lacks a former rule
  *	ALTER TABLE orders RENAME total TO amount;							-- no rule allows the new name
  *
- * The rows of kafka.pipeline_columns are compared before and after, for the tables that the change concerns.  Nobody
- * reads the messages of a relay's apply worker, so those of its migrations are stored as the warning sent_otherwise.
+ * Before the change, each affected table's rows of kafka.pipeline_columns are saved as a "note" in the transaction's
+ * memory (server/catalog/journal.h).  Afterwards they are computed again and compared.  A call reports a difference by
+ * a NOTICE, and a migration by a WARNING.  On a relay the apply worker runs the migrations, and has no client.  So
+ * there the difference is stored as the warning sent_otherwise.
  *
- * A column that is revealed only because no rule matches it is more often a slip than a decision.  It gives the warning
- * rule_lost in the same transaction, and so auto_repair never sees the new rules without that warning.
+ * If a column is revealed only because no rule matches it any more, that is more often a mistake than a decision.  So
+ * the same transaction stores the warning rule_lost, which keeps auto_repair from sending the column's old values.
  */
 #include "postgres.h"
 
@@ -37,7 +39,7 @@
 
 #define RULE_LOST TK_WARNING_BIT(TK_WARNING_RULE_LOST)
 
-/* The warning sent_otherwise repeats so many bytes of the reason that it replaces. */
+/* A new warning sent_otherwise quotes at most this many bytes of the previous one. */
 #define EARLIER_MAX 4000
 
 typedef struct NotedTable
@@ -48,7 +50,7 @@ typedef struct NotedTable
 	List	   *columns;		/* of TkColumnMask, with only number, mask and origin */
 } NotedTable;
 
-/* Returns what keeps a column out of the records before any mask applies, or NULL. */
+/* Returns the name of the setting that leaves the column out of the records before any mask applies, or NULL. */
 static const char *
 find_omitter(const TkTableEntry *entry, Relation rel, const TkColumnMask *column, bool published)
 {
@@ -145,7 +147,10 @@ append_name(StringInfo names, const TkColumnMask *column)
 	appendStringInfo(names, "%s\"%s\"", names->len > 0 ? ", " : "", column->name);
 }
 
-/* Makes the warning rule_lost name the columns that have lost their rules, and on which nothing has decided since. */
+/*
+ * Stores, updates or withdraws the warning rule_lost.  It names the columns that a rule hid before this change, or that
+ * it has named before, if they are sent in clear now and no rule or option asks for that.
+ */
 static void
 follow_lost_rules(const TkDefinition *d, const NotedTable *before, const List *columns)
 {
@@ -186,7 +191,7 @@ follow_lost_rules(const TkDefinition *d, const NotedTable *before, const List *c
 		(void) tk_store_warning(d, &warning);
 }
 
-/* A table has one warning of each kind, and the next migration must not hide what the last one has revealed. */
+/* Stores the warning.  A table has only one of each kind, so the new reason quotes the one that it replaces. */
 static void
 store_message(const TkDefinition *d, TkWarning *warning)
 {
@@ -199,7 +204,10 @@ store_message(const TkDefinition *d, TkWarning *warning)
 	tk_warn(d, warning);
 }
 
-/* table: the one whose topic has the rows now.  After ATTACH that is the root, which has other column numbers. */
+/*
+ * Reports the columns whose masks differ from the saved ones.  "table" is the table whose topic gets the rows now.
+ * After ATTACH PARTITION that is the root, which has other column numbers, so columns are matched by name.
+ */
 static void
 report_differences(const TkSentTable *table, const NotedTable *before, const List *columns)
 {
@@ -240,7 +248,7 @@ report_differences(const TkSentTable *table, const NotedTable *before, const Lis
 				 errhint("%s", warning.hint)));
 }
 
-/* Jobs attach empty partitions every day, and that reveals nothing. */
+/* Compares one table with its saved state.  Attaching an empty partition reveals nothing, and so isn't reported. */
 static void
 compare_table(const TkDefinition *d, const NotedTable *before)
 {

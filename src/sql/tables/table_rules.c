@@ -35,7 +35,7 @@ tk_find_table_rule(const TkDefinition *d, Oid relid)
 	return tk_find_rule_of_name(d, get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid));
 }
 
-/* A table's masks come before column_rules.  So a mask that would show more is replaced by that of the column rule. */
+/* Replaces each mask that shows more than column_rules would by the rule's mask, as a table's masks override rules. */
 static Jsonb *
 tighten_masks(const TkDefinition *d, Oid relid, Jsonb *masks)
 {
@@ -119,7 +119,10 @@ tk_tighten_ruled_masks(const TkDefinition *before, const TkDefinition *d)
 	}
 }
 
-/* A table stays out while its columns, where or children don't fit, and an outbox would lose its events meanwhile. */
+/*
+ * Raises an error if the rule is invalid.  A table can't join while the rule's "columns", "where" or "children" don't
+ * fit it.  An outbox would lose its events meanwhile, so its rule can't have these options.
+ */
 static void
 check_rule(const TkDefinition *d, const TkTableRule *rule, const char *what)
 {
