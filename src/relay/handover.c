@@ -1,15 +1,21 @@
 /*
  * handover.c
- *	  The supervisor's part in replacing a relay: it keeps the notes at the source, tells the apply worker what Kafka
- *	  has, and ends an adoption.
+ *	  The supervisor's work for the case that this relay is lost and replaced, and for the end of such a replacement.
  *
- * A position of the source may be confirmed after two rounds of checkpoints.  After the first round the pipelines have
- * stored the warnings and wanted keys of its changes, so the notes have these.  After the second one Kafka also has the
- * rows that were supplied before the notes were made.
+ * A new relay would have only Kafka, the source's slot, and the "notes" that this file keeps up to date at the source:
+ * the pipelines with their masks, warnings and unfinished work ("A lost relay" in README).  So with "confirm": "kafka"
+ * the slot may pass a change only when Kafka or the notes have all that follows from it.  For that a position of the
+ * source goes through two "rounds", each of which lasts until every pipeline has committed a later checkpoint:
  *
- * The notes name no key, so a successor would have to read each table that has wanted keys.  The first round therefore
- * lasts until its keys are served, and a successor finds those that are still wanted in the slot.  Only the tables
- * whose keys take too long get a note.
+ *	1. The pipelines send the changes up to the position.  They store the warnings that these cause, and the
+ *	   "wanted keys" of rows that the relay must read at the source for them.  Then the notes are written.
+ *	2. The pipelines send the rows that the relay had read for them before those notes were written.
+ *
+ * The position then becomes in_kafka, up to which the apply worker confirms the slot (tap/confirmation.c).
+ *
+ * The notes contain no keys.  If they only said that a table has wanted keys, a new relay would have to read that whole
+ * table.  So round 1 also waits until the rows of its wanted keys have been read.  Until then the slot has the changes,
+ * from which a new relay would get the same keys.  Only a table whose keys take too long gets such a note.
  */
 #include "postgres.h"
 
@@ -26,14 +32,14 @@
 #include "server/runtime/wal_reader.h"
 #include "server/subtransaction.h"
 
-/* Unless somebody waits for the notes, they take at most this part of a core. */
+/* Unless a process waits for them, the notes are written at most every NOTES_MS, and take 1/20 of a core at most. */
 #define NOTES_SHARE 20
 #define NOTES_MS 500
 
-/* The state says after this time why the slot doesn't move. */
+/* If the slot is held back for this long, kafka.relays shows the reason. */
 #define LATE_MS (TK_PAUSE(10000) + 3 * TK_HEARTBEAT_MS)
 
-/* The slot waits so long for wanted keys. */
+/* Round 1 waits at most this long for wanted keys. */
 #define WANTED_MS TK_PAUSE(120000)
 
 #define FIND_AWAITED_KEYS \
@@ -51,12 +57,12 @@ const TkRelayTrouble tk_disk_matters = {
 	.hint = "Keep the relay's disk until the pipelines have caught up."
 };
 
-static char stamp[40];			/* of the notes that the source has */
+static char stamp[40];			/* kafka.relay_stamp_notes() when the notes were last written */
 static int64 due_us;
 static TkAppliedPosition in_round[2];
 static int64 late_us;
 
-/* The keys of the first round were noted up to here.  Invalid: a pipeline may still note some. */
+/* Round 1 waits for the keys that were stored up to this position of the relay's WAL.  Invalid: not known yet. */
 static XLogRecPtr keys_until;
 static int64 keys_due_us;
 
@@ -80,8 +86,9 @@ tk_begin_handover(void)
 }
 
 /*
- * Lets the state outlast a restart, after which nothing else tells how far a stopped pipeline has got.  If a crash
- * comes first, the state is missing until the slot is in danger again.  A successor's warning doesn't depend on it.
+ * Stores and logs that the slot has passed changes which only the relay's disk has, or that this has ended.  After a
+ * restart nothing else would tell, if a pipeline is stopped.  If a crash comes first, kafka.relays lacks that state
+ * until the slot nears its limit again.  A new relay's warning of the gap doesn't depend on it.
  */
 static void
 store_reliance(const TkRelay *relay, bool relies_on_disk)
@@ -97,6 +104,7 @@ store_reliance(const TkRelay *relay, bool relies_on_disk)
 		ereport(LOG, (errmsg("relay \"%s\": the source again keeps each change until Kafka has it", relay->name)));
 }
 
+/* Returns the source's position up to which the apply worker has committed. */
 static const char *
 find_applied(const TkRelay *relay)
 {
@@ -104,7 +112,7 @@ find_applied(const TkRelay *relay)
 									 TK_ARGS(psprintf("%u", relay->subscription))), 0, 0);
 }
 
-/* The source may still have the objects of an older version. */
+/* Writes the notes to the source, unless they are unchanged or the source's objects are too old to keep notes. */
 static bool
 write_notes(void *arg)
 {
@@ -122,7 +130,10 @@ write_notes(void *arg)
 	return true;
 }
 
-/* The pipelines have passed the first round's position.  Must that round go on for the keys that they want? */
+/*
+ * Returns whether round 1 must go on for wanted keys, after all pipelines have passed its position.  After WANTED_MS it
+ * gives up and sets wanted_passed, so that the tables of the remaining keys get a note.
+ */
 static bool
 awaits_keys(void)
 {
@@ -143,7 +154,10 @@ awaits_keys(void)
 	return false;
 }
 
-/* The pipelines are looked at first, so that the notes are newer than their checkpoints. */
+/*
+ * Writes the notes, and moves each position on to its next round if all pipelines have passed in_round[0].  Otherwise
+ * shows why the slot is held back.  The checkpoints are read first, so that the notes are newer than they are.
+ */
 static void
 pass_round(const TkRelay *relay, bool relies_on_disk)
 {
@@ -184,7 +198,10 @@ pass_round(const TkRelay *relay, bool relies_on_disk)
 								   "'{\"confirm\": \"disk\"}').", quote_literal_cstr(relay->name)));
 }
 
-/* Until all heirs have their positions, the source keeps the notes of the lost relay. */
+/*
+ * Takes the next step of the rounds, or of an "adoption", in which this relay replaces a lost one.  No notes are
+ * written until each lost pipeline has been continued here, because they would replace those of the lost relay.
+ */
 void
 tk_tend_handover(const TkRelay *relay, const TkRelayState *state)
 {

@@ -11,10 +11,10 @@
 #include "relay/entry.h"
 #include "server/relayed/handover.h"
 
-/* What kafka.relays says while the relay relies on its disk */
+/* What kafka.relays shows while the slot has passed changes that Kafka may lack (tap/confirmation.c) */
 extern const TkRelayTrouble tk_disk_matters;
 
-/* For each round of the supervisor, and each of its steps.  Both need a transaction. */
+/* The supervisor calls the first before its loop, and the second in that loop.  Both need a transaction. */
 extern void tk_begin_handover(void);
 extern void tk_tend_handover(const TkRelay *relay, const TkRelayState *state);
 

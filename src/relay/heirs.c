@@ -1,6 +1,9 @@
 /*
  * heirs.c
  *	  Gives receiver/heirs.sql access to the warnings, kept masks and snapshots of a pipeline.
+ *
+ * An "heir" is a pipeline that continues the one of the same name on a lost relay ("A lost relay" in README).  With
+ * these functions it gets that pipeline's warnings, masks and unfinished snapshots.
  */
 #include "postgres.h"
 
@@ -35,7 +38,8 @@ begin_call(FunctionCallInfo fcinfo, Privileged *saved)
 /*
  * SQL: kafka.relay_warn(pipeline_id integer, copy regclass, kind text, why text, members regclass[]) returns void
  *
- * A review finds the lasting conditions by itself.
+ * Warns of each table as which the pipeline sends the copy's rows.  Warnings of lasting conditions, such as no_key, are
+ * left out, because the pipeline finds these by itself (sql/warnings/review.h).
  */
 Datum
 tk_relay_warn(PG_FUNCTION_ARGS)
@@ -64,7 +68,11 @@ tk_relay_warn(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* SQL: kafka.relay_keep_masks(pipeline_id integer, root regclass, masks jsonb) returns void */
+/*
+ * SQL: kafka.relay_keep_masks(pipeline_id integer, root regclass, masks jsonb) returns void
+ *
+ * Marks these masks of the table as kept ones (sql/masks/kept_hidden.c), because no user has set them on this relay.
+ */
 Datum
 tk_relay_keep_masks(PG_FUNCTION_ARGS)
 {
@@ -76,7 +84,11 @@ tk_relay_keep_masks(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* SQL: kafka.relay_set_snapshot(pipeline_id integer, leaf regclass, is_owed boolean) returns void */
+/*
+ * SQL: kafka.relay_set_snapshot(pipeline_id integer, leaf regclass, is_owed boolean) returns void
+ *
+ * Requests a new snapshot of the leaf if is_owed.  Otherwise the leaf gets none, and a first snapshot counts as done.
+ */
 Datum
 tk_relay_set_snapshot(PG_FUNCTION_ARGS)
 {

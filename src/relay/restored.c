@@ -1,12 +1,12 @@
 /*
  * restored.c
- *	  Keeps a relay that may be an outdated copy of itself away from the slot and the notes at the source.
+ *	  Keeps a relay that may have been restored from a backup away from the slot and the notes at the source.
  *
- * With "confirm": "kafka" an empty relay can adopt the slot, and then loses and repeats nothing.  A relay that was
- * restored from a backup would spoil that: it would replace the notes by older ones, and add warnings of changes that
- * Kafka has.  Such a relay finds that the slot has passed its position.  But so does a relay whose slot somebody has
- * advanced, and that one must go on.  Only Kafka tells the two apart: the pipelines of a restored relay find progress
- * records that they don't know, and stop.  So the relay waits until its pipelines run.
+ * With "confirm": "kafka" a new, empty relay can take over the slot, and then loses and repeats nothing ("A lost relay"
+ * in README).  A restored relay would spoil that: it would replace the notes that describe the pipelines by older ones,
+ * and warn of changes that Kafka has.  Such a relay finds that the slot has passed its position.  But so does a relay
+ * whose slot somebody has advanced, and that one must go on.  Only Kafka tells the two apart: the pipelines of a
+ * restored relay find progress records that they don't know, and stop.  So the relay waits until its pipelines run.
  */
 #include "postgres.h"
 
@@ -14,7 +14,10 @@
 #include "relay/rows.h"
 #include "relay/source.h"
 
-/* A paused pipeline has no verdict, so one that runs speaks for it.  That one may show the stopped subscription. */
+/*
+ * Has a row if no pipeline runs, or if one has stopped as after a restore.  A paused pipeline proves nothing.  A
+ * running one may have the state subscription_stopped, because the stream is waiting for it.
+ */
 #define FIND_DOUBT \
 	"SELECT FROM kafka.pipelines HAVING NOT bool_or(state IN ('running', 'subscription_stopped')) " \
 	"OR bool_or(state IN ('diverged', 'fenced', 'slot_lost'))"
@@ -36,7 +39,10 @@ tk_refuse_if_restored(const TkRelay *relay)
 				 errhint("Follow the hints in the view kafka.pipelines. The source keeps all changes meanwhile.")));
 }
 
-/* The slot is read first, because both positions advance.  A restore ends this process, so one proof suffices. */
+/*
+ * The slot is read before the relay's position, because both advance.  Once the answer is "no", it stays so, because a
+ * restore would end this process.
+ */
 bool
 tk_may_be_restored(TkSource *source, const TkRelay *relay)
 {

@@ -1,6 +1,6 @@
 /*
  * restored.h
- *	  Keeps a relay that may be an outdated copy of itself away from the slot and the notes at the source.
+ *	  Keeps a relay that may have been restored from a backup away from the slot and the notes at the source.
  */
 #ifndef TK_RELAY_RESTORED_H
 #define TK_RELAY_RESTORED_H

@@ -35,7 +35,7 @@
 /* The stream must bring no change for so long. */
 #define QUIET_MS TK_PAUSE(5000)
 
-/* A pipeline can't send if it names an obstacle before and after a wait of this length. */
+/* The call gives up if a pipeline reports a problem both before and after a wait of this length. */
 #define PATIENCE_MS 10000
 
 #define NOT_RELEASED "relay \"%s\" cannot release its source, because "
@@ -108,7 +108,9 @@ refuse_open_writers(const TkRelay *relay)
 									 tk_text_at(writer, 0, 1)));
 }
 
-/* A pipeline that is paused or has stopped raises its own error. */
+/*
+ * Waits until Kafka has the pipeline's changes.  If it is paused or has stopped, tk_await_pipeline() raises an error.
+ */
 static void
 await_delivery(const TkRelay *relay, const char *pipeline, int64 since_us)
 {
@@ -132,8 +134,9 @@ await_delivery(const TkRelay *relay, const char *pipeline, int64 since_us)
 }
 
 /*
- * The first heartbeat comes after the writes that had ended before the call.  A transaction that is open during the
- * wait either still has its locks afterwards, or has committed before the second heartbeat.
+ * Each tk_await_applied() waits for a new heartbeat.  The first one comes after the writes that had ended before the
+ * call.  A transaction that is open during the wait either still has its locks afterwards, or has committed before the
+ * second heartbeat.
  */
 int64
 tk_await_end_of_writes(const TkRelay *relay)
@@ -162,7 +165,7 @@ tk_await_end_of_writes(const TkRelay *relay)
 	return since_us;
 }
 
-/* Without its table of messages the subscription doesn't start, even if somebody enables it. */
+/* Takes steps 2 and 3.  The subscription loses the table "message", so that it can't start even if it is enabled. */
 static void
 store_release(const TkRelay *relay, int64 since_us)
 {
@@ -181,7 +184,7 @@ store_release(const TkRelay *relay, int64 since_us)
 	XLogFlush(XactLastCommitEnd);
 }
 
-/* Objects of a version before 1.6 keep no notes. */
+/* Runs KEEP_NOTES, unless the objects at the source are older than version 1.6 and so keep no notes. */
 static void
 keep_notes(TkSource *source, const TkRelay *relay, const char *notes, const char *release)
 {
@@ -221,7 +224,7 @@ tell_that_slot_may_stay(void *name)
 			   quote_literal_cstr(name));
 }
 
-/* A relay that has adopted a released one leaves the lost relay's notes as they are. */
+/* Takes steps 2 to 4.  A relay that is replacing a lost one writes no notes of its own over that one's. */
 void
 tk_release_relay(const TkRelay *relay, int64 quiet_since_us)
 {
@@ -245,7 +248,7 @@ tk_release_relay(const TkRelay *relay, int64 quiet_since_us)
 	tk_close_source(source);
 }
 
-/* Heirs that wait for the end of the release look again when their workers restart. */
+/* Pipelines that wait to continue those of a lost relay notice the end of the release only by a restart. */
 void
 tk_end_release(const TkRelay *relay, bool is_unchanged)
 {
@@ -266,7 +269,7 @@ tk_end_release(const TkRelay *relay, bool is_unchanged)
 	XLogFlush(XactLastCommitEnd);
 }
 
-/* No change can reach a pipeline, so no pipeline need wait for notes. */
+/* The notes count as written, so that no pipeline waits for them: a released relay has no changes to send. */
 void
 tk_show_release(const TkRelay *relay)
 {

@@ -2,6 +2,9 @@
  * heir.c
  *	  Lets a pipeline continue the pipeline of a lost relay, and keeps it from doing so on a clone of the source.
  *
+ * Such a pipeline is an "heir".  It knows the lost pipeline from the "notes" that the lost relay has kept at the source
+ * ("A lost relay" in ../relay/README).
+ *
  * A clone of the source has the notes of the original's relay, so a new relay on the clone takes that relay for lost.
  * If its pipeline fenced the transactional ids of the notes, it would stop the original's pipeline and write into that
  * pipeline's topics.  So an heir only reads and probes the progress topic until kafka.relay_check_heir() has no
@@ -27,14 +30,14 @@
 #include "worker/relayed.h"
 #include "worker/trouble.h"
 
-/* A watch lasts for several heartbeats.  It counts its looks, because an outage of Kafka stops both relays. */
+/* A watch lasts for several heartbeats.  It counts looks and not time, as an outage of Kafka stops a live relay too. */
 #define LOOKS 5
 #define LOOK_INTERVAL_MS TK_PAUSE(2000)
 
 /* Kafka has this time for each request. */
 #define PATIENCE_MS 60000
 
-/* The watermarks of an idle pipeline have later positions than its progress record. */
+/* The heir's LSNs begin this far above the lost pipeline's, whose idle watermarks may exceed its progress record. */
 #define SHIFT_MARGIN (UINT64CONST(1) << 32)
 
 /* What one watch has seen of the lost pipeline */
@@ -62,8 +65,9 @@ tk_end_heir_watch(void)
 }
 
 /*
- * Returns in an open transaction if the heir may go on.  Otherwise it waits for a call that changes the pipeline, which
- * restarts the worker.  sent: the source's position in Kafka, or NULL if that has not been read yet.
+ * Asks kafka.relay_check_heir(), and returns in an open transaction if the heir may go on.  Otherwise it shows the
+ * reason, and waits until the user changes the pipeline, which restarts the worker.  sent: the source's position in
+ * Kafka, or NULL if that has not been read yet.
  */
 static void
 begin_or_await_user(const XLogRecPtr *sent)
@@ -97,7 +101,7 @@ check_heir(const XLogRecPtr *sent)
 	(void) tk_catalog_commit();
 }
 
-/* Returns false if the progress topic has no record of a pipeline.  Recovery says what is wrong with other records. */
+/* Reads the newest progress record.  Returns false if there is no valid one.  Recovery reports invalid ones later. */
 static bool
 read_progress(TkProgress *progress)
 {
@@ -185,9 +189,9 @@ note_running_relay(const char *server)
 }
 
 /*
- * A position may move without a clone: by the last commit of the lost relay, or while a replaced relay sends what its
- * disk still has.  The heir then watches again.  If the other relay tells nothing of its heartbeats, a position that
- * keeps moving counts as a running relay.
+ * Waits until the source's position in Kafka stands still.  It may move without a clone: by the last commit of the lost
+ * relay, or while a replaced relay sends what its disk still has.  The heir then watches again.  If the other relay
+ * tells nothing of its heartbeats, a position that keeps moving counts as a running relay.
  */
 void
 tk_await_inheritance(void)
@@ -219,7 +223,7 @@ tk_await_inheritance(void)
 	tk_end_heir_watch();
 }
 
-/* The fence has made the position final, so the heir is checked once more. */
+/* Checks the heir once more, because only recovery's fence has made the lost pipeline's position final. */
 void
 tk_finish_inheritance(void)
 {

@@ -2,7 +2,9 @@
  * relayed.c
  *	  What a relay's pipeline does so that a new relay can continue it.  heir.c is the other side.
  *
- * "A lost relay" in ../relay/README has the argument.
+ * The pipeline keeps the source's position in its progress records, also while it is idle.  And before it sends, it has
+ * the relay update the "notes" at the source, which describe the pipelines.  The pipeline that continues it, its
+ * "heir", begins with these two.  "A lost relay" in ../relay/README has the argument.
  */
 #include "postgres.h"
 
@@ -20,10 +22,10 @@
 #include "worker/relayed.h"
 #include "worker/trouble.h"
 
-/* This is less than the time between two heartbeats. */
+/* The least time between two checkpoints without records.  It is less than the time between two heartbeats. */
 #define IDLE_COMMIT_US INT64CONST(1500000)
 
-/* After this time a pipeline sends its backlog although the source doesn't answer. */
+/* After this time a pipeline starts to send, although the notes could not be updated. */
 #define NOTES_PATIENCE_MS 10000
 #define POLL_MS 20
 
@@ -59,7 +61,10 @@ read_heartbeat_times(void)
 	return times;
 }
 
-/* An heir takes any progress record for its own, so it must be sure that its relay has not been replaced in turn. */
+/*
+ * Waits for the notes, because writing them also shows whether another relay has adopted the slot.  A new heir waits
+ * without a limit: it accepts any progress record, so it would otherwise fence the pipeline that has replaced it.
+ */
 void
 tk_await_notes(void)
 {
@@ -78,7 +83,10 @@ tk_await_notes(void)
 		tk_stop_sticky(TK_STATE_FENCED, TK_ADOPTION_HINT, "another relay has adopted the slot at the source");
 }
 
-/* If the relay has committed since the pipeline's position, decoding finds the source's position in that commit. */
+/*
+ * If the source's position is unknown, it is taken from the subscription's replication origin.  That is right only if
+ * the relay has committed nothing after the slot's position.  Otherwise decoding finds it in such a commit.
+ */
 void
 tk_begin_relayed(void)
 {

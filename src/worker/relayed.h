@@ -16,7 +16,7 @@ extern const TkRow *tk_fetch_row(TkStatement *statement, Datum *values, const ch
 /* Sleeps for at most this time, and ends the process if the pipeline is to stop or to restart. */
 extern void tk_pause_for_relay(long ms);
 
-/* Before recovery: stops the pipeline if its relay has been replaced. */
+/* Before recovery: waits for the notes at the source, and stops the pipeline if its relay has been replaced. */
 extern void tk_await_notes(void);
 
 /* After recovery: finds the source's position, and has the source's notes brought up to date. */

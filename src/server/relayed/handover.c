@@ -2,7 +2,14 @@
  * handover.c
  *	  Reads from the catalog whether a pipeline's relay can be replaced, or is replacing a lost relay.
  *
- * Pipelines lie in a lower layer than the relay, so they read its rows here, and reach its shared memory by hooks.
+ * When a relay's server is lost, a new relay can "adopt" its replication slot at the source.  kafka.relay.adoption is
+ * set until the new relay has applied the changes that had piled up in that slot.  A pipeline that is created with the
+ * name of a lost one is that one's "heir": it takes over its progress topic and transactional ids, and goes on where it
+ * had stopped.  Each heir has a row in kafka.relay_heir.  It learns about the lost pipeline from "notes", which each
+ * relay keeps at its source.  "A lost relay" in relay/README has the steps.
+ *
+ * The code of pipelines is in lower layers than src/relay, and can't call it.  So it reads the relay's tables through
+ * this file, and reaches the relay's shared memory through two hooks.
  */
 #include "postgres.h"
 
@@ -18,6 +25,7 @@
 TkNotesState (*tk_relay_notes_hook) (int64 since_us) = NULL;
 uint32		(*tk_relay_accepted_hook) (void) = NULL;
 
+/* Returns the row of kafka.relay.  NULL: there is no relay, or the catalog is older than 1.6 and has no heirs. */
 static const TkRow *
 find_relay(void)
 {
@@ -67,6 +75,7 @@ tk_is_heir(int32 pipeline_id)
 	return find_heir(pipeline_id) != NULL;
 }
 
+/* An heir sets sent_lsn at its first start, when it has fenced the lost pipeline and read that one's position. */
 bool
 tk_is_inheriting(int32 pipeline_id)
 {

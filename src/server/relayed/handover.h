@@ -1,13 +1,13 @@
 /*
  * handover.h
- *	  What pipelines know of the replacement of a relay by a new one.
+ *	  Tells pipelines about the replacement of a lost relay.  handover.c explains "adopt", "heir" and "notes".
  */
 #ifndef TK_SERVER_CATALOG_HANDOVER_H
 #define TK_SERVER_CATALOG_HANDOVER_H
 
 #include "postgres.h"
 
-/* The notes at the source, from which a new relay would continue the pipelines */
+/* Are the notes at the source up to date?  A new relay would continue the pipelines from them. */
 typedef enum TkNotesState
 {
 	TK_NOTES_UNKNOWN,			/* the supervisor has not tried to reach the source yet */
@@ -16,23 +16,23 @@ typedef enum TkNotesState
 	TK_NOTES_OF_SUCCESSOR		/* another relay has adopted the slot */
 } TkNotesState;
 
-/* Asks the supervisor for notes that are no older than this time of tk_now_us().  Doesn't wait. */
+/* Asks the supervisor to update the notes, unless it has since this time of tk_now_us().  Doesn't wait. */
 extern TkNotesState (*tk_relay_notes_hook) (int64 since_us);
 
-/* Returns TkRelayState's accepted_s, or 0.  It takes no lock, so that a thread may call it. */
+/* Returns when the last heartbeat that the source accepted was sent, in seconds, or 0.  Threads may call it. */
 extern uint32 (*tk_relay_accepted_hook) (void);
 
-/* Has the database a relay, with a catalog of version 1.6 or later?  Has that relay "confirm": "kafka"? */
+/* Does the database have a relay, and a catalog of 1.6 or later?  Does that relay have "confirm": "kafka"? */
 extern bool tk_is_replaceable(void);
 extern bool tk_confirms_kafka(void);
 
-/* Has the relay adopted a slot, and not passed its backlog yet? */
+/* Has the relay adopted a slot, and not yet applied all the changes that the slot had then? */
 extern bool tk_is_adopting(void);
 
 /* Has the relay released its source for an upgrade? */
 extern bool tk_is_released(void);
 
-/* Does the pipeline continue a lost one, and has not got that one's position and warnings yet? */
+/* Is the pipeline an heir that has yet to take over the lost pipeline's position and warnings? */
 extern bool tk_is_inheriting(int32 pipeline_id);
 
 /*
@@ -41,13 +41,16 @@ extern bool tk_is_inheriting(int32 pipeline_id);
  */
 extern bool tk_find_inherited_names(const char *pipeline, char **prefix, char **progress_topic);
 
-/* Does the relay await a pipeline of this name, whose lost predecessor has sent this very table? */
+/* Does the relay wait for an heir of this name, and did the lost pipeline send the same table of the source? */
 extern bool tk_was_sent_by_lost(const char *pipeline, Oid relid);
 
-/* Has the pipeline continued a lost one?  It then keeps that one's transactional ids. */
+/* Is the pipeline an heir?  That stays true after the adoption, as it keeps the lost one's transactional ids. */
 extern bool tk_is_heir(int32 pipeline_id);
 
-/* Returns whether this new pipeline continues a lost one, which changes its definition.  Needs a privileged section. */
+/*
+ * Makes a new pipeline an heir, if the relay waits for one of this name or of any name, and returns whether it did.
+ * That may change the pipeline's options and masks.  Needs a privileged section.
+ */
 extern bool tk_begin_heir(int32 pipeline_id);
 
 #endif							/* TK_SERVER_CATALOG_HANDOVER_H */
