@@ -2,8 +2,10 @@
  * admitted.c
  *	  Queues the messages that the option "messages" admits, each wrapped in a message of our own.
  *
- * PostgreSQL never decodes such a message, so the reorder buffer has no prefix that a user has chosen.  A message that
- * can't fit into a record is queued without its content, and becomes a dead letter when its transaction commits.
+ * Any role can call pg_logical_emit_message() with any prefix, but our decoding trusts some prefixes.  So such a
+ * message is never given to PostgreSQL's decoding.  If the option matches ("admits") its prefix, it is queued here,
+ * inside a message with the prefix TK_ADMITTED_PREFIX.  A message that can't fit into a record is queued without its
+ * content, and becomes a dead letter when its transaction commits.
  */
 #include "postgres.h"
 

@@ -14,7 +14,7 @@
 
 extern void tk_begin_admitting(void);
 
-/* Takes a message that PostgreSQL doesn't get to decode, which is the record that was read last. */
+/* Queues the logical message in the WAL record that was read last, if the option "messages" matches its prefix. */
 extern void tk_queue_if_admitted(LogicalDecodingContext *ctx);
 
 #endif							/* TK_DECODE_ADMITTED_H */

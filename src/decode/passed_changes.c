@@ -2,8 +2,10 @@
  * passed_changes.c
  *	  Turns a message with a passed change into the change that a write to the copy would have queued.
  *
- * From there on nothing tells the two apart.  So a passed change gets its number, is packed, and is dropped if its
- * table isn't sent, like any other change.
+ * A relay "passes" a change by writing it into a logical message (server/relayed/passed_rows.h), for example if it
+ * doesn't store the table.  In the reorder buffer that message is replaced by an INSERT, UPDATE or DELETE of the
+ * relay's copy of the table.  So a passed change gets its number, is packed (packing.c), and is dropped if its table
+ * isn't sent, like any other change.
  */
 #include "postgres.h"
 

@@ -11,7 +11,7 @@
 
 #include "server/relayed/passed_rows.h"
 
-/* PostgreSQL has just queued the record's message, whose head and rest these are.  Replaces it by its change. */
+/* Replaces the message that PostgreSQL has just queued by its change.  head, rest: from tk_open_passed_rows(). */
 extern void tk_queue_passed_change(LogicalDecodingContext *ctx, const TkPassedHead *head, StringInfo rest);
 
 #endif							/* TK_DECODE_PASSED_CHANGES_H */

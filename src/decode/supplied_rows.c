@@ -2,9 +2,12 @@
  * supplied_rows.c
  *	  Sends the existing rows that a relay has read at its source, and written into the WAL.
  *
- * The rows are right at their place in the stream (relay/supply/held.c), and their transaction has nothing else to
- * send.  So they reach Kafka once, as that transaction does.  Apart from that they are one block of a snapshot or of a
- * repair.  The transaction's id stands for the block's number, so that kafka.skip() can name a row.
+ * The relay "supplies" such rows for a table that it doesn't store: a range of a snapshot, or rows that the pipeline
+ * has asked for by key.  They come as one logical message, in a transaction that has nothing else to send.  So they
+ * reach Kafka exactly once, like any transaction.  relay/supply/held.c says why none is older than an earlier change.
+ *
+ * The rows of a message are sent as one block of a snapshot or repair.  The transaction's id takes the place of the
+ * block number, so that each row has a change id for kafka.skip().
  */
 #include "postgres.h"
 
@@ -34,7 +37,7 @@ tk_is_supply_of_others(const TkPassedHead *head, StringInfoData rest)
 	return supply.pipeline_id != tk_pipeline->definition->pipeline_id;
 }
 
-/* Returns the number of rows.  "row" has what they have in common. */
+/* Sends the remaining rows of the message, and returns their number.  "row" has the fields that they share. */
 static int
 send_rows(TkTuples row, StringInfo rest)
 {
@@ -61,7 +64,7 @@ send_rows(TkTuples row, StringInfo rest)
 	return (int) TK_OFFSET_OF(&row.id);
 }
 
-/* The snapshot may have been cancelled, or wait to begin again. */
+/* Sends rows of a snapshot, unless that snapshot has been cancelled or waits to begin again. */
 static void
 send_range(TkTuples row, StringInfo rest)
 {
@@ -75,7 +78,7 @@ send_range(TkTuples row, StringInfo rest)
 	tk_copies_end_supply();
 }
 
-/* The table may have become an outbox, whose consumers would take the rows for new events. */
+/* Sends rows that were asked for by key, unless the table has become an outbox, where they would be new events. */
 static void
 send_wanted(TkTuples row, StringInfo rest)
 {

@@ -11,10 +11,10 @@
 
 #include "server/relayed/passed_rows.h"
 
-/* Has the message, whose head and rest these are, supplied rows for another pipeline? */
+/* Does this message have supplied rows for another pipeline?  head, rest: from tk_open_passed_rows(). */
 extern bool tk_is_supply_of_others(const TkPassedHead *head, StringInfoData rest);
 
-/* To be called in the replay of such a message, outside tk_begin_changes() and tk_end_changes() */
+/* Sends a message's rows when its transaction is replayed.  Call it outside tk_begin_changes() ... tk_end_changes(). */
 extern void tk_send_supplied_rows(const ReorderBufferTXN *txn, const char *content, Size size);
 
 #endif							/* TK_DECODE_SUPPLIED_ROWS_H */

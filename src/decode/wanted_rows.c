@@ -2,8 +2,12 @@
  * wanted_rows.c
  *	  Asks a relay for the whole rows of changes that have lacked TOASTed values.
  *
+ * An UPDATE doesn't log the TOASTed values that it leaves unchanged.  If the relay doesn't store the table, only the
+ * source has them.  So the pipeline sends a placeholder, and stores the row's key in kafka.relay_wanted.  The relay
+ * then reads that "wanted" row at the source, and the pipeline sends it whole.
+ *
  * Only the pipeline knows whether it sends such a value, but it can't write to a table while it decodes.  So the keys
- * gather in batches, and those of a large transaction go to a temporary file.  They are stored before the checkpoint
+ * are collected in memory, and those of a large transaction in a temporary file.  They are stored before the checkpoint
  * with their changes is prepared.  If a crash follows, they are stored once more, which at worst sends a row twice.
  */
 #include "postgres.h"
@@ -40,7 +44,7 @@ spill_batch(Batch *batch)
 	ResourceOwner owner = CurrentResourceOwner;
 	static ResourceOwner lasting = NULL;
 
-	/* A file keeps its owner for its later segments. */
+	/* The file outlives transactions, and BufFile opens its later segments under the same resource owner. */
 	if (lasting == NULL)
 		lasting = ResourceOwnerCreate(NULL, "wanted rows");
 	CurrentResourceOwner = lasting;
@@ -86,7 +90,7 @@ open_batch(const Batch *wanted)
 		initStringInfo(&batch->keys);
 	MemoryContextSwitchTo(caller);
 
-	/* A successor would not want a row for the sake of a snapshot that has ended since. */
+	/* During a snapshot further rows are wanted, which a new relay would not ask for after that snapshot's end. */
 	batch->is_in_slot = (!found || batch->is_in_slot) && tk_pipeline->relayed != NULL &&
 		tk_pipeline->relayed->confirms && !tk_copies_has(batch->relid);
 	return batch;

@@ -16,10 +16,10 @@ tk_can_be_supplied(const TkTuples *tuples)
 	return tuples->unknown != NULL && (tuples->unknown->flags & TK_CAN_BE_SUPPLIED) != 0;
 }
 
-/* Notes the key of such a change's new row.  Returns false if it has none. */
+/* Remembers the key of the change's new row, so that the relay reads that row.  Returns false if it has no key. */
 extern bool tk_note_wanted_row(const TkTuples *tuples);
 
-/* Stores the noted keys.  To be called outside transactions, and before the pipeline can confirm their changes. */
+/* Writes these keys to kafka.relay_wanted.  Call it outside transactions, before their changes can be confirmed. */
 extern void tk_store_wanted_rows(void);
 
 #endif							/* TK_DECODE_WANTED_ROWS_H */

@@ -2,9 +2,10 @@
  * logical_messages.c
  *	  Chooses and wraps the messages of pg_logical_emit_message(), for pipelines and for a relay's tap.
  *
- * Any role chooses a message's prefix, and decoding trusts some prefixes, such as that of its own packs.  So a message
- * travels only as the content of another one: the field "oversize", the prefix with its NUL, and the content.  A
- * relay's WAL stores this form, so another layout needs another TK_PASSED_VERSION.
+ * Any role can choose a message's prefix, and our decoding trusts some prefixes, such as that of decode/packing.c.  So
+ * a user's message is "wrapped": it travels only as the content of one of ours.  That content is the field "oversize",
+ * the prefix with its NUL, and the user's content.  A relay's WAL stores this form, so another layout needs another
+ * TK_PASSED_VERSION.
  */
 #include "postgres.h"
 

@@ -24,7 +24,7 @@ typedef struct TkLogicalMessage
 	uint32		oversize;		/* the size of a message that was too large, and so has no content; else 0 */
 } TkLogicalMessage;
 
-/* Is the message sent?  pattern: the joined option, or NULL.  The log tells of those that aren't transactional. */
+/* Is the message to be sent?  pattern: the option as one regex, or NULL.  One that isn't transactional is logged. */
 extern bool tk_admit_message(text *pattern, const TkLogicalMessage *message);
 
 /* Appends a transactional message.  If it has more bytes than "limit", only its size and prefix are kept. */

@@ -47,7 +47,7 @@ comes_in_binary(Oid type)
 		type == TIMESTAMPTZOID || type == UUIDOID || type == BYTEAOID;
 }
 
-/* concat() calls a type's output function, which a cast to text may not.  A string's binary form is its text. */
+/* Other types go through concat(), which calls their output function; a cast may not.  Strings need no conversion. */
 char *
 tk_compose_binary_copy(const char *query, const List *types, bool has_place)
 {
@@ -135,7 +135,7 @@ take_int16(Input *input)
 	return (int16) pg_ntoh16(value);
 }
 
-/* Returns false for a null. */
+/* Points *field at the next field's bytes.  Returns false for a null. */
 static inline bool
 take_field(Input *input, StringInfo field)
 {
@@ -148,7 +148,7 @@ take_field(Input *input, StringInfo field)
 	return field->data != NULL;
 }
 
-/* The source has converted texts to the encoding of this database. */
+/* Returns the field's value.  The source has converted texts to the encoding of this database. */
 static inline Datum
 read_value(Column *column, StringInfo field)
 {

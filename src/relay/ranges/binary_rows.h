@@ -19,8 +19,8 @@ typedef void (*TkTakeRow) (HeapTuple row, void *arg);
 extern char *tk_compose_binary_copy(const char *query, const List *types, bool has_place);
 
 /*
- * Reads that statement's data into these columns (String).  A key that was asked for in vain gives no row.  Returns the
- * place of the last row, or NULL.
+ * Parses that statement's output into rows of the copy with these columns (String), and calls "take" for each.  A key
+ * that the source didn't find gives no row.  Returns where the last row lies in a read by blocks, or else NULL.
  */
 extern char *tk_parse_binary_rows(Relation copy, const List *columns, const List *types, copy_data_source_cb read,
 								  TkTakeRow take, void *arg);

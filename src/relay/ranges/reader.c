@@ -21,7 +21,7 @@
 /* The supervisor has other duties, so it gives up a turn that the stream has not passed after this time. */
 #define STREAM_PATIENCE_MS 90000
 
-/* No plan has a key with this mark, so the ranges begin anew.  See plan_read() in ../at_source/ranges.sql. */
+/* Marks the key of a table's cursors, so that no plan has that key and the reads begin anew.  See plan_read(). */
 #define MARK_CURSORS(table) \
 	"UPDATE kafka." table " SET source_key = jsonb_set(source_key, '{0, unsound}', " \
 	"coalesce($2::jsonb -> 'index_files', source_key #> '{0, unsound}', 'true')) " \
@@ -42,7 +42,10 @@ static MemoryContext round_context;
 static MemoryContext reader_context;
 static TkSource *reader;		/* NULL: none */
 
-/* A horizon at the source from after the last gap in the apply worker's notes */
+/*
+ * The apply worker records which transactions it has applied, but that record has gaps, as after a restart (applied.c).
+ * "forgotten" is a transaction id at the source from after the last gap: see plan_read().
+ */
 static char forgotten[24];
 static int64 known_gaps = -1;
 
@@ -109,8 +112,9 @@ is_server_of_heartbeat(const char *server)
 }
 
 /*
- * Each heartbeat in the stream names the server that has written it.  After a restart of the source only the next one
- * has the new name, so the supervisor waits for that.  Other processes do so before they try again.
+ * Raises an error unless "server" is the one from which the stream comes, which each heartbeat names.  A restart of the
+ * source changes that name.  So the supervisor first waits for a new heartbeat.  Other processes wait for one before
+ * they try again.
  */
 static void
 require_server(const TkRelay *relay, const char *server)
@@ -192,7 +196,10 @@ tk_plan_read(TkRead *read, const char *preferred, const char *published)
 	return tk_take_plan(read, ask_for_plans(read, 1, preferred, &published, false), 0);
 }
 
-/* The table's owner may have altered the session's function, and a new connection may reach the right server. */
+/*
+ * Some errors need a new connection: the table's owner may have altered the session's function for reads, or the
+ * connection has reached a standby or another server.
+ */
 bool
 tk_attempt_read(bool (*step) (void *arg), TkRead *read)
 {
@@ -208,7 +215,7 @@ tk_attempt_read(bool (*step) (void *arg), TkRead *read)
 	return false;
 }
 
-/* An unsound index may have skipped rows before any cursor of the table. */
+/* Makes all reads of the table begin again, because its corrupt index may have skipped rows in earlier ones. */
 static void
 void_cursors(const TkRead *read)
 {
@@ -217,7 +224,7 @@ void_cursors(const TkRead *read)
 		(void) tk_relay_query(MARK_CURSORS("relay_supply"), TK_ARGS(read->doubt->copy_oid, read->plan));
 }
 
-/* A value may have a label that the stream has not brought yet, so only its second failure counts. */
+/* A first data exception counts as DDL in the way: the value may be an enum label that the stream has yet to bring. */
 void
 tk_postpone_read(const TkRead *read)
 {
@@ -232,8 +239,9 @@ tk_postpone_read(const TkRead *read)
 }
 
 /*
- * The heartbeat commits after all that the source has done so far.  Its number can go back at the source, so its
- * position counts too.  The source's insert position would do alone, but on Aurora it need not be one of the stream.
+ * Commits a heartbeat at the source, and waits until the apply worker has applied it.  The heartbeats' numbers can go
+ * back at the source, so the position is checked too.  The source's insert position alone would do, but on Aurora it
+ * need not be a position of the stream.
  */
 bool
 tk_await_stream(const TkRelay *relay)

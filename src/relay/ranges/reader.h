@@ -1,6 +1,11 @@
 /*
  * reader.h
  *	  The supervisor's connection for reads, and the steps that each of its reads needs.
+ *
+ * A table is read in "ranges": short reads in the order of a unique index, each of which goes on at the "cursor" where
+ * the last one ended.  Before a read the source returns a "plan", which names that index, or says why the table has no
+ * ranges (plan_read() in ../at_source/ranges.sql).  A "turn" is some reads, and a wait until the stream has "passed"
+ * them, that is, until the apply worker has applied all that they have seen.  See "Ranges" in ../README.
  */
 #ifndef TK_RELAY_RANGES_READER_H
 #define TK_RELAY_RANGES_READER_H
@@ -14,8 +19,8 @@
 #define TK_STEP_MS 200
 
 /*
- * What the sizes (../receiver/sizes.sql) get if the step $1 with the request $2 was too large.  The wide rows may be at
- * its end, so reads stay small until they have passed that end.  A catalog of version 1.5 needs this too.
+ * SQL for the new sizes (../receiver/sizes.sql) after the step $1 with the request $2 was too large.  The wide rows may
+ * be at its end, so the next eight reads get an eighth of its rows each.  It is in C for catalogs of version 1.5.
  */
 #define TK_SHRUNK_SIZES "jsonb_build_object($1, ($2::jsonb ->> 'limit')::integer / 8 + 1, 'small ' || $1, 8)"
 
@@ -52,7 +57,7 @@ extern bool tk_is_planned_as_empty(TkTextRows plans, int row);
 #define TK_OTHER_SERVER ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE
 extern void tk_prove_server(TkSource *source, const TkRelay *relay);
 
-/* Runs a step with the read as its argument.  After an error it returns false, and the second function must follow. */
+/* Runs step(read) in a subtransaction.  After an error it returns false, and tk_postpone_read() must follow. */
 extern bool tk_attempt_read(bool (*step) (void *arg), TkRead *read);
 extern void tk_postpone_read(const TkRead *read);
 

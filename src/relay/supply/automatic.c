@@ -2,11 +2,12 @@
  * automatic.c
  *	  Asks the source whether tables have ranges and how large they are, for ../receiver/automatic.sql.
  *
- * One question covers all tables with a new description, and reads only the catalog and the sizes of files.  A stored
- * table's growth shows in its copy, so the source is not asked for that size again.
+ * With "store": "auto" these facts decide which tables the relay stores.  A table "has ranges" if the relay can read it
+ * piecewise by a unique index.  One query covers all tables whose definition is new or has changed, and reads only the
+ * catalog and the sizes of files.  A stored table's growth shows in its copy, so its size is not asked for again.
  *
- * No description reports ALTER ROLE ... BYPASSRLS or a GRANT.  So once a minute the question also covers the stored
- * tables without ranges, and the answer has those that have got ranges.  A loss of ranges shows at the next read.
+ * ALTER ROLE ... BYPASSRLS or a GRANT can give a table ranges, and the relay is told of neither.  So once a minute the
+ * query also covers the stored tables without ranges.  A loss of ranges shows at the next read.
  */
 #include "postgres.h"
 
@@ -75,7 +76,9 @@ list_asked_tables(void)
 	return tk_text_at(tk_relay_query(LIST_ASKED, TK_ARGS(rechecks ? "t" : "f")), 0, 0);
 }
 
-/* The sizes and the choice commit together, because a table may be read as soon as it has a size. */
+/*
+ * Measures the tables, and chooses the stored ones.  Both commit together, as a table with a size may be read at once.
+ */
 static bool
 choose_stored(void *arg)
 {
@@ -98,7 +101,7 @@ choose_stored(void *arg)
 	return true;
 }
 
-/* The apply worker changes the modes at a heartbeat. */
+/* The apply worker changes a table's mode only at a heartbeat, so one is sent if the choice has changed. */
 void
 tk_choose_stored(const TkRelay *relay)
 {

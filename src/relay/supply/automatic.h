@@ -9,7 +9,7 @@
 
 #include "relay/definition.h"
 
-/* A catalog before version 1.7 lacks that value. */
+/* Does the catalog know "auto", as it does from version 1.7 on?  Does the relay's option have that value? */
 extern bool tk_knows_auto(void);
 extern bool tk_stores_automatically(void);
 

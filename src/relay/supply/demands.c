@@ -2,9 +2,14 @@
  * demands.c
  *	  Reads the rows that pipelines need of tables which the relay doesn't store.
  *
- * A demand is a snapshot that has begun, or keys in kafka.relay_wanted.  ../receiver/supply.sql lists the demands, and
- * chooses their reads.  A turn makes some reads, waits until the stream has passed them, and then gives each read one
- * transaction, which passes its rows and moves its cursor.  So a crash leaves both or neither.
+ * A "demand" is a snapshot that a pipeline has begun, or the keys that it has put into kafka.relay_wanted.
+ * ../receiver/supply.sql lists the demands, and chooses their reads.  The supervisor serves them in "turns":
+ *
+ *	1. Make some reads at the source, and hold their rows in memory (held.c).
+ *	2. Wait until the apply worker has applied all that these reads have seen.
+ *	3. For each read, write its rows into the WAL and store the progress, in one transaction.
+ *
+ * So a crash leaves both the rows and the progress, or neither.  ../ranges/reader.h explains "range" and "plan".
  */
 #include "postgres.h"
 
@@ -32,25 +37,26 @@
 #include "server/table/relatives.h"
 #include "sql/tables/sent.h"
 
-/* A change waits for the rows before it, so a read is small, and at most two turns are on their way to Kafka. */
+/* Changes queue behind these rows in the WAL.  So a read is small, and a snapshot is at most two turns ahead. */
 #define STEP_BYTES (4 * 1024 * 1024)
 #define TURNS_AHEAD 2
 
-/* A pipeline gets no rows at all while Kafka lacks so much of the WAL. */
+/* A pipeline gets no rows at all while it lags by more than this much WAL. */
 #define LAG_MAX (UINT64CONST(64) * 1024 * 1024)
 
-/* A slot frees WAL only up to a record of the running transactions, which PostgreSQL writes every 15 seconds. */
+/* A slot frees WAL only up to a running-xacts record, which comes every 15 s.  We add one after this much WAL. */
 #define FREED_BYTES (UINT64CONST(32) * 1024 * 1024)
 
-/* Each new connection creates a function at the source, so one stays for this time after the last read. */
+/* The connection stays open this long after the last read, because each new one creates a function at the source. */
 #define LINGER_MS TK_PAUSE(30000)
 
 #define BEHIND_MS 5
 
-/* The snapshots of small tables share a turn for this time, and so many share the round trip for their plans. */
+/* A turn reads small tables for at most this time.  One round trip gets the plans of at most PLANS_MAX tables. */
 #define SMALL_TABLES_MS 1000
 #define PLANS_MAX 32
 
+/* One read for one demand */
 typedef struct Supply
 {
 	TkRead		read;			/* first, so that a step can cast its argument */
@@ -58,7 +64,7 @@ typedef struct Supply
 	const char *demand;			/* JSON */
 	const char *source_key;		/* of the earlier reads, or NULL */
 	TkTextRows	plans;			/* without rows: the read asks for its own plan */
-	int			place;			/* in these */
+	int			place;			/* this read's row in "plans" */
 	TkHeldRows	held;
 } Supply;
 
@@ -77,10 +83,10 @@ typedef struct PlanGroup
 	TkTextRows	plans;
 } PlanGroup;
 
-/* Where the WAL ended after the latest turns with ranges, the oldest first */
+/* Where the WAL ended after the latest turns that had rows of snapshots, the oldest first */
 static XLogRecPtr turn_ends[TURNS_AHEAD];
 
-/* A pipeline that gets no rows until it has covered a position */
+/* The covered_lsn of a pipeline that lags, and the position from which it gets rows again */
 static pg_atomic_uint64 *awaited_pipeline = NULL;
 static XLogRecPtr awaited_lsn;
 
@@ -129,6 +135,7 @@ describe_sending(const Supply *supply)
 	return is_outbox ? "{\"is_outbox\": true}" : lacks_updates ? "{\"lacks_updates\": true}" : "{}";
 }
 
+/* Warns that the pipeline won't get the rows of this demand, for example because the table has no unique index. */
 static void
 warn_of_refusal(const Supply *supply, const char *why, const char *hint)
 {
@@ -152,6 +159,7 @@ warn_of_refusal(const Supply *supply, const char *why, const char *hint)
 	tk_end_section(&saved);
 }
 
+/* Gets the table's plan from the source, and chooses the next read.  read->request is NULL if there is none. */
 static bool
 plan_supply(void *arg)
 {
@@ -176,7 +184,7 @@ plan_supply(void *arg)
 	return true;
 }
 
-/* Returns false, so that the copy's lock is released. */
+/* Reads the rows into memory.  Returns false to roll the subtransaction back, which releases the copy's lock. */
 static bool
 hold_rows(void *arg)
 {
@@ -186,7 +194,7 @@ hold_rows(void *arg)
 	return false;
 }
 
-/* Has a row that was asked for by its key been missing in the read, or left that key since? */
+/* Was a row that was asked for by key missing at the source, or has it been deleted or got another key since? */
 static bool
 lacks_wanted_row(const Supply *supply)
 {
@@ -197,7 +205,9 @@ lacks_wanted_row(const Supply *supply)
 		list_length(supply->held.rows);
 }
 
-/* Returns false if the snapshot has begun again meanwhile. */
+/*
+ * Writes the rows into the WAL, and stores the progress.  Returns false, to roll back, if the snapshot has restarted.
+ */
 static bool
 pass_rows(void *arg)
 {
@@ -216,7 +226,9 @@ pass_rows(void *arg)
 }
 
 /*
- * If the source refuses a value for the second time before any row, a migration has made the cursor or a key invalid.
+ * Schedules another attempt after an error, with fewer rows if the read was too large.  If a repeated attempt fails
+ * with a data exception before any row has come, a migration has made the stored position or keys invalid, as by
+ * changing the key's type.  They are given up then.
  */
 static bool
 postpone_supply(void *arg)
@@ -241,7 +253,7 @@ shorten_pause(Turn *turn, long ms)
 	turn->pause_ms = turn->pause_ms < 0 ? ms : Min(turn->pause_ms, ms);
 }
 
-/* Takes a row of kafka.relay_list_demands().  Returns NULL if the table can't be read now. */
+/* Returns the Supply for a row of kafka.relay_list_demands(), or NULL if the table can't be read now. */
 static Supply *
 make_supply(const Turn *turn, int32 pipeline_id, TkTextRows demands, int row)
 {
@@ -272,8 +284,9 @@ ask_for_plans(void *arg)
 }
 
 /*
- * Returns the supplies for the next due demands, and moves *row past these.  Several first reads of snapshots come
- * together, with their plans.  If the source refuses these, each read asks for its own, so that only one table fails.
+ * Returns the Supplies for the next due demands, and moves *row past them.  Up to "most" snapshots that have had no
+ * read yet are returned together, with plans from one round trip.  If that query fails, each read asks for its own
+ * plan, so that only the faulty table fails.
  */
 static List *
 take_demands(const Turn *turn, int32 pipeline_id, TkTextRows demands, int *row, int most)
@@ -310,7 +323,7 @@ take_demands(const Turn *turn, int32 pipeline_id, TkTextRows demands, int *row, 
 	return supplies;
 }
 
-/* Makes the read.  Returns the bytes that it holds. */
+/* Plans and makes one read.  Returns the size of the rows that are held for it. */
 static Size
 begin_supply(Turn *turn, Supply *supply)
 {
@@ -324,8 +337,9 @@ begin_supply(Turn *turn, Supply *supply)
 }
 
 /*
- * Keys and ranges each get a part of the turn, so that neither can starve the other.  A plan that its turn doesn't use
- * is wasted, so a group has about as many tables as the last turn has read.
+ * Makes this turn's reads for one pipeline, either for its wanted keys or for its snapshots.  Each kind has its own
+ * share of the turn, so that neither can starve the other.  A plan that the turn doesn't use is wasted, so plans are
+ * fetched for about as many tables as the last turn has read.
  */
 static void
 serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
@@ -363,7 +377,10 @@ serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
 	}
 }
 
-/* The commit is flushed, because a session that sees the wanted keys gone waits only for flushed WAL. */
+/*
+ * Writes the rows of a read into the WAL, or postpones it after an error.  has_passed: the stream has passed the read.
+ * The commit is flushed, because a session that sees its wanted keys gone then waits only for the flushed WAL.
+ */
 static void
 conclude_supply(Supply *supply, bool has_passed)
 {
@@ -379,6 +396,7 @@ conclude_supply(Supply *supply, bool has_passed)
 	TK_FAILPOINT(RELAY_SUPPLY_COMMITTED);
 }
 
+/* Takes steps 2 and 3 of the turn. */
 static void
 conclude_turn(const Turn *turn)
 {
@@ -426,7 +444,7 @@ tk_limit_pause(long ms)
 	return 0;
 }
 
-/* A pipeline or a table may keep a demand waiting for hours, so the pause grows with the time since the last read. */
+/* A demand may be blocked for hours, so the pause between turns grows with the time since the last read. */
 long
 tk_supply_rows(const TkRelay *relay)
 {

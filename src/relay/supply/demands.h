@@ -9,15 +9,15 @@
 
 #include "relay/definition.h"
 
-/* Works for a fraction of a second, and commits.  Returns the milliseconds until the next turn; -1: nothing is due. */
+/* Makes one turn of reads, and commits.  Returns the milliseconds until the next turn; -1: nothing is due. */
 extern long tk_supply_rows(const TkRelay *relay);
 
 /* Lets the supervisor look for demands soon.  Any process may call this. */
 extern void tk_announce_demand(void);
 
 /*
- * Returns how much of a pause may pass before the next call.  0: a pipeline that was behind can take rows again.
- * Unlike a turn, this runs no query.
+ * Shortens a pause of "ms" while a lagging pipeline waits for rows, so that the caller polls this function, which runs
+ * no query.  Returns 0 when that pipeline has caught up, and the next turn is due.
  */
 extern long tk_limit_pause(long ms);
 

@@ -2,13 +2,18 @@
  * held.c
  *	  Holds rows of the source until the stream has passed their read, and then passes them to a pipeline.
  *
- * The read has a snapshot S, which sees each transaction that the relay had applied before.  When the stream has passed
- * the read, the relay has applied all that S sees, and some later transactions.  Their changes are in the relay's WAL
- * as passed rows, and are now applied to the held rows.  So these are right at their place in the stream, however often
- * they are updated: no record has an older version than an earlier record, and none mixes two versions.
+ * Rows that were read at the source can't be sent at once.  They may be newer than changes that the stream has yet to
+ * bring, or older than changes that it brings meanwhile.
  *
- * A row that such a change inserts, or moves into the range, is not held.  The pipeline has that change, and asks for
- * the row if the change lacks a value.  A TRUNCATE, a migration or a new doubt makes the read void.
+ * The read has a snapshot S, which sees each transaction that the relay had applied before.  The stream has "passed"
+ * the read when the relay has applied all that S sees.  By then it may have applied later transactions too.  Their
+ * changes are in the relay's WAL (server/relayed/passed_rows.h), and are applied to the held rows, while the apply
+ * worker is locked out.  Then the rows are written into the WAL.  So no record has an older version of a row than an
+ * earlier record, and none mixes two versions, however often the row is updated.
+ *
+ * A row that such a later change inserts, or moves into the range, is not added.  The pipeline gets that change, and
+ * asks for the row if the change lacks a value.  After a TRUNCATE, a migration or a new doubt (../README) the rows are
+ * discarded, and the read is repeated.
  */
 #include "postgres.h"
 
@@ -27,9 +32,10 @@
 #include "server/runtime/wal_reader.h"
 #include "server/subtransaction.h"
 
-/* Reads are sized for much less.  If rows are so much larger than the earlier ones, a smaller read follows. */
+/* Reads aim at far less.  If the rows are unexpectedly large and exceed this, the read is repeated with fewer. */
 #define HELD_BYTES_MAX ((Size) 64 * 1024 * 1024)
 
+/* An entry of the hash table that finds a held row by its "identity": its replica identity or key, as text */
 typedef struct Place
 {
 	const char *identity;
@@ -59,7 +65,9 @@ typedef struct Replay
 	MemoryContext context;		/* of one change */
 } Replay;
 
-/* The apply worker may have locked the copy, and wait for our lock on all supplied tables. */
+/*
+ * Opens the copy, or fails at once.  Waiting could deadlock with an apply worker that waits for tk_lock_out_supply().
+ */
 static Relation
 open_copy(const TkRead *read)
 {
@@ -71,7 +79,7 @@ open_copy(const TkRead *read)
 	return copy;
 }
 
-/* The cell gets a copy of the row, which may be NULL. */
+/* Puts a copy of the row into this cell of held->rows.  NULL marks the row as deleted. */
 static void
 replace_row(TkHeldRows *held, ListCell *cell, HeapTuple row)
 {
@@ -99,7 +107,7 @@ hold_row(HeapTuple row, void *arg)
 	replace_row(held, list_tail(held->rows), row);
 }
 
-/* Returns false, so that the lock is released. */
+/* Finds the WAL's end between two transactions on supplied tables.  Returns false to roll back, and so to unlock. */
 static bool
 mark_wal(void *since)
 {
@@ -134,7 +142,7 @@ print_identity(const Replay *replay, HeapTuple row)
 	return identity;
 }
 
-/* Returns the cell of the held row with this identity, which is no longer found then.  NULL: there is none. */
+/* Removes the identity from the hash table.  Returns the cell of its held row, or NULL if there is none. */
 static ListCell *
 take_place(Replay *replay, const char *identity)
 {
@@ -151,7 +159,10 @@ take_place(Replay *replay, const char *identity)
 	return cell;
 }
 
-/* Another held row with this identity goes, as when two spellings of one key were asked for.  cell: may be NULL. */
+/*
+ * Enters the cell, unless it is NULL, under this identity.  Another held row with that identity is dropped.  There is
+ * one if the same key was asked for in two spellings.
+ */
 static void
 give_place(Replay *replay, const char *identity, ListCell *cell)
 {
@@ -177,7 +188,7 @@ index_rows(Replay *replay)
 		give_place(replay, print_identity(replay, lfirst(lc)), lc);
 }
 
-/* Returns the new row without its note, and with the TOASTed values that the UPDATE has left alone. */
+/* Returns the new row of an UPDATE, with its unchanged TOASTed values taken from the held row "old". */
 static HeapTuple
 complete_row(TupleDesc columns, HeapTuple old, HeapTuple new)
 {
@@ -217,6 +228,7 @@ apply_change(Replay *replay, StringInfo rest)
 		give_place(replay, after, cell);
 }
 
+/* Applies a WAL record to the held rows, if it has a committed change of their table that the read hasn't seen. */
 static bool
 apply_if_unseen(XLogReaderState *record, void *arg)
 {
@@ -254,7 +266,7 @@ write_rows(Relation copy, const TkHeldRows *held, TkSupplyHead head)
 	pfree(message->data);
 }
 
-/* Another apply worker may follow another history of the source. */
+/* The read is void if the apply worker has restarted ("gaps"), because the source may have failed over meanwhile. */
 void
 tk_pass_held_rows(const TkRead *read, TkHeldRows *held, TkSupplyHead head)
 {

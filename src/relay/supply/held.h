@@ -26,7 +26,7 @@ typedef struct TkHeldRows
 /* Reads the rows.  The locks that this takes should be released before the caller waits for the stream. */
 extern void tk_hold_rows(TkRead *read, TkHeldRows *held);
 
-/* To be called when the stream has passed the read.  The stream then waits until the caller commits. */
+/* Updates the rows, and writes them into the WAL.  The stream must have passed the read, and waits for our commit. */
 extern void tk_pass_held_rows(const TkRead *read, TkHeldRows *held, TkSupplyHead head);
 
 #endif							/* TK_RELAY_SUPPLY_HELD_H */

@@ -2,9 +2,10 @@
  * lost_values.c
  *	  Warns of TOASTed values that no record will bring.
  *
- * A pipeline sends a placeholder and wants the whole row, but the row is deleted or gets another key before the relay
- * has supplied it.  Usually a delete then follows the placeholder.  But if the pipeline sends no deletes, the record
- * with the placeholder stays the key's last one, and compaction removes the earlier record with the value.
+ * For a table that the relay doesn't store, a pipeline sends a placeholder for an unchanged TOASTed value, and asks the
+ * relay for the whole row.  That row may be deleted, or get another key, before the relay has read it.  Usually a
+ * delete then follows the placeholder.  But if the pipeline sends no deletes, the record with the placeholder stays the
+ * key's last one, and compaction removes the earlier record with the value.
  */
 #include "postgres.h"
 

@@ -1,9 +1,10 @@
 /*
  * old_rows.c
- *	  Keeps a copy without rows from promising old values that the source doesn't log.
+ *	  Refuses REPLICA IDENTITY FULL on the relay for a table that the relay doesn't store.
  *
- * Every option that needs old values checks the copy's replica identity.  So these checks hold for a table that isn't
- * stored, as long as nobody but the receiver gives its copy REPLICA IDENTITY FULL.
+ * The copy of such a table has no rows, so its changes have only the old values that the source logs.  But every option
+ * that needs old values, such as a row filter, checks only the copy's replica identity.  These checks stay right as
+ * long as the copy gets FULL only from the relay's own code (../receiver/), when that follows the source.
  */
 #include "postgres.h"
 

@@ -1,6 +1,6 @@
 /*
  * old_rows.h
- *	  Keeps a copy without rows from promising old values that the source doesn't log.
+ *	  Refuses REPLICA IDENTITY FULL on the relay for a table that the relay doesn't store.
  */
 #ifndef TK_RELAY_SUPPLY_OLD_ROWS_H
 #define TK_RELAY_SUPPLY_OLD_ROWS_H

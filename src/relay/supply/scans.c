@@ -1,8 +1,11 @@
 /*
  * scans.c
- *	  Reads a supplied table at the source, in the process that needs its rows.
+ *	  Reads a table that the relay doesn't store at the source, in the process that needs its rows.
  *
- * The copy is locked only when the text of a read has arrived.  So a migration in the stream never waits for the source
+ * This implements server/relayed/source_scan.h, for comparisons and for kafka.resync_where().  A scan is a series of
+ * "steps".  Each step makes one short read in a subtransaction, and is repeated after an error.
+ *
+ * The copy is locked only after a read's result has arrived.  So a migration in the stream never waits for the source
  * or for max_read_rate.  One process scans at a time, so callers can't use up the connections of the relay's role.
  */
 #include "postgres.h"
@@ -34,11 +37,11 @@
 
 #define MOST_BYTES (4 * 1024 * 1024)
 
-/* A read that keeps failing is given up after this time.  Without a lock_timeout, locks are awaited for any time. */
+/* A read that keeps failing is given up after this time.  One that waits for a lock is not, if lock_timeout is 0. */
 #define PATIENCE_MS 60000
 #define RETRY_MS TK_PAUSE(500)
 
-/* The texts are JSON. */
+/* How far a scan has come.  The texts are JSON. */
 typedef struct TkScanCursor
 {
 	char	   *plan;
@@ -58,7 +61,7 @@ typedef struct Step
 	TkRead		read;
 	int			limit;			/* of that read */
 	bool		must_plan;
-	bool		is_taking;		/* an error is the caller's own */
+	bool		is_taking;		/* "take" was called, so an error is not retried */
 	bool		is_full;
 	MemoryContext context;
 	List	   *rows;
@@ -150,7 +153,7 @@ prepare_read(const TkSourceScan *scan)
 	return read;
 }
 
-/* The cursor holds only for the order of one index. */
+/* Asks the source how to read the table.  If it chooses another index now, the cursor is void and the scan outdated. */
 static void
 make_plan(TkSourceScan *scan, TkRead *read)
 {
@@ -179,7 +182,7 @@ make_plan(TkSourceScan *scan, TkRead *read)
 	cursor->gaps = read->gaps;
 }
 
-/* The first read is not sized by max_read_rate, because a sample has no other one. */
+/* Composes the next read.  max_read_rate doesn't shrink the first one, because a sample consists of only that read. */
 static void
 make_request(Step *step, TkRead *read)
 {
@@ -249,7 +252,7 @@ move_cursor(Step *step, const TkRead *read, const List *keys)
 				  step->scan->by_blocks ? psprintf("{\"blocks\": \"%s\"}", read->place) : tk_text_at(next, 0, 1));
 }
 
-/* The locks are not awaited, because a deadlock could end the apply worker. */
+/* Makes one read, and hands its rows over.  It waits for no lock, because a deadlock could end the apply worker. */
 static void
 read_rows(Step *step, TkRead *read)
 {
@@ -275,7 +278,7 @@ read_rows(Step *step, TkRead *read)
 	move_cursor(step, read, keys);
 }
 
-/* Returns false, so that the locks are released. */
+/* Makes one attempt at a step.  Returns false to roll the subtransaction back, which releases the locks. */
 static bool
 attempt_step(void *arg)
 {
@@ -294,8 +297,9 @@ attempt_step(void *arg)
 }
 
 /*
- * Sets the scan's refusal, or raises an error.  That of the source may quote a value that a mask hides.  A refusal
- * is a reason, and so loses the hint's full stop.
+ * Ends the scan after an error.  A corrupt index or a wrong server sets scan->refusal, which is used inside sentences
+ * and so has no final full stop.  Other errors are raised.  The text of a data exception in the read is replaced,
+ * because it may quote a value that a mask hides.
  */
 static void
 give_up(const Step *step, ErrorData *error)
@@ -315,7 +319,10 @@ give_up(const Step *step, ErrorData *error)
 			 errmsg("a value of table %s at the source does not fit its column", tk_qualified_name(step->scan->leaf))));
 }
 
-/* Any error may come from a migration that the stream has not brought yet, so it counts only the third time. */
+/*
+ * Prepares the next attempt after an error, or gives up.  Most errors can come from a migration that the stream has not
+ * brought yet.  So the scan waits for the stream, and such an error ends it only at the third failure.
+ */
 static void
 prepare_retry(Step *step, ErrorData *error, int failures, int64 deadline)
 {

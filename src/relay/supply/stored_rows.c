@@ -2,8 +2,10 @@
  * stored_rows.c
  *	  Supplies the wanted rows of a table that is stored again, from its copy.
  *
- * A pipeline wants rows until it has passed the table's last supplied change.  While the apply worker is locked out,
- * the rows of a copy without a doubt are right at that place in the WAL.
+ * While the relay doesn't store a table, pipelines ask for single rows in kafka.relay_wanted, and demands.c reads these
+ * at the source.  A pipeline may still ask after the table is stored again, until it has decoded the last change from
+ * before that.  Such rows are read from the copy, unless that may differ from the source (it has a "doubt").  A
+ * ShareLock keeps the apply worker out, so each row is current at the point where it is written into the WAL.
  */
 #include "postgres.h"
 
@@ -43,7 +45,7 @@
 	"SELECT unnest($3::smallint[]), kafka.relay_find_key_index(\"table\", $3::smallint[])::oid " \
 	"FROM kafka.relay_table WHERE \"table\" = $2::oid AND NOT is_supplied AND doubt IS NULL"
 
-/* key: the result of LIST_KEY */
+/* Returns the copy's row with the key "printed", or NULL.  key: the result of LIST_KEY. */
 static HeapTuple
 find_row(Relation copy, TkTextRows key, char *printed)
 {
@@ -72,7 +74,7 @@ find_row(Relation copy, TkTextRows key, char *printed)
 	return row != NULL ? toast_flatten_tuple(row, columns) : NULL;
 }
 
-/* Returns the keys for which the message has had no room. */
+/* Writes the wanted rows into the WAL, as one message.  Returns a text[] of the keys whose rows didn't fit. */
 static Datum
 pass_rows(Relation copy, TkSupplyHead head, TkTextRows key, TkTextRows wanted)
 {
@@ -101,7 +103,7 @@ pass_rows(Relation copy, TkSupplyHead head, TkTextRows key, TkTextRows wanted)
 	return makeArrayResult(rest, CurrentMemoryContext);
 }
 
-/* The short deadlock_timeout cancels autovacuum before lock_timeout ends the wait. */
+/* Serves a row of FIND_WANTED.  The short deadlock_timeout cancels an autovacuum before lock_timeout ends our wait. */
 static bool
 serve_demand(void *arg)
 {

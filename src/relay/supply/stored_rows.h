@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-/* Returns whether there may be more to do at once. */
+/* Serves one batch of wanted keys.  Returns whether there may be more to do at once. */
 extern bool tk_supply_stored_rows(void);
 
 #endif							/* TK_RELAY_SUPPLY_STORED_ROWS_H */

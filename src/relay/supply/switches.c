@@ -1,10 +1,15 @@
 /*
  * switches.c
- *	  Takes the last step when a table changes its mode.  ../receiver/storing.sql has the earlier ones.
+ *	  Ends a table's switch between stored and not stored.  ../receiver/storing.sql has the earlier steps.
  *
- * Both directions wait until each pipeline has passed the switch and ended its snapshots of the table.  Earlier changes
- * need the TOASTed values of a copy that is to be emptied, and a snapshot begins again if its table gets a new file.  A
- * copy that was filled again has rows which a snapshot at an earlier position would leave to the stream.
+ * The mode "emptying" becomes "unstored", and "filling" becomes "stored" (modes.h).  Both wait until each pipeline has
+ * sent the WAL up to the switch, and has ended its snapshots of the table:
+ *
+ * - A copy can't be emptied earlier, because older changes need its TOASTed values, and because its new file would
+ *   make a snapshot begin again.
+ *
+ * - A refilled copy can't be used earlier.  A snapshot at an older position would skip the refilled rows, because it
+ *   would expect the stream to bring them.
  */
 #include "postgres.h"
 
@@ -20,19 +25,19 @@
 
 #define TURN_MS 200
 
-/* This transaction sees the commit of the switch or of the last rows, so its position is a later one. */
+/* Sets the position that pipelines must pass.  It is after the switch or the refill, because we see their commit. */
 #define DATE_SWITCHES \
 	"UPDATE kafka.relay_table SET switched_at = pg_current_wal_insert_lsn() WHERE \"table\" = ANY (ARRAY(" \
 	"SELECT \"table\" FROM kafka.relay_table WHERE is_switching AND switched_at IS NULL " \
 	"AND (doubt IS NULL OR NOT keeps_rows) FOR UPDATE SKIP LOCKED))"
 
-/* No record depends on the rows of a first copy. */
+/* Lists the switches that can end.  A copy that was never filled is emptied at once, as no record depends on it. */
 #define LIST_DUE \
 	"SELECT \"table\"::oid, doubts, keeps_rows FROM kafka.relay_table WHERE is_switching AND is_stored = keeps_rows " \
 	"AND (NOT filled AND NOT keeps_rows OR switched_at <= $1::pg_lsn AND NOT kafka.relay_has_snapshot(\"table\")) " \
 	"ORDER BY random()"
 
-/* Kafka has all transactions of all pipelines before this position. */
+/* Returns the position before which Kafka has all transactions of all pipelines. */
 static XLogRecPtr
 find_passed_position(void)
 {
@@ -49,7 +54,7 @@ find_passed_position(void)
 	return passed;
 }
 
-/* Takes a row of LIST_DUE.  Returns false if the table has got a doubt since. */
+/* Ends the switch in a row of LIST_DUE.  Returns false, to roll back, if the table has got a new doubt (../README). */
 static bool
 finish_switch(void *arg)
 {

@@ -1,6 +1,6 @@
 /*
  * switches.h
- *	  Takes the last step when a table changes its mode.
+ *	  Ends a table's switch between stored and not stored.
  */
 #ifndef TK_RELAY_SUPPLY_SWITCHES_H
 #define TK_RELAY_SUPPLY_SWITCHES_H
@@ -9,7 +9,7 @@
 
 #include "relay/definition.h"
 
-/* Returns whether there may be more to do at once. */
+/* Ends the switches that are due, and commits.  Returns whether there may be more to do at once. */
 extern bool tk_finish_switches(const TkRelay *relay);
 
 #endif							/* TK_RELAY_SUPPLY_SWITCHES_H */

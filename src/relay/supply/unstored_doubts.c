@@ -1,10 +1,15 @@
 /*
  * unstored_doubts.c
- *	  Settles the doubts of supplied tables.  There is no copy to compare, so the pipelines are warned of the worst.
+ *	  Turns the doubts of the tables that the relay doesn't store into warnings.
  *
- * No row is read.  The source only tells whether the table has blocks and ranges, and whether a transaction is still
- * open that has written to it before it was published.  A snapshot or a repair would miss that transaction.
- * A new relay has a doubt for each table, so a group of tables shares each question.
+ * A table has a "doubt" if its rows may have changed outside the replication stream, as by a rewrite or while it was
+ * not published.  A stored copy is then compared with the source.  Here there is no copy to compare, so the pipelines
+ * are warned of the worst case.  If the only cause is a new file, the topic is compared instead (verify/silent.c).
+ *
+ * No row is read.  The source only tells whether the table has blocks, whether it can be read by ranges, and whether a
+ * transaction is still open that wrote to it before it was published.  The doubt stays until that transaction has
+ * ended, because a snapshot or a repair would miss its rows.  A new relay has a doubt for each table, so up to
+ * GROUP_MAX tables share each query at the source.
  */
 #include "postgres.h"
 
@@ -21,7 +26,10 @@
 
 #define GROUP_MAX 32
 
-/* The tap withholds the values of an uncertain column only while its table is in doubt. */
+/*
+ * The doubts to settle.  A table waits while it or an ancestor has an "uncertain" column, which may have the values of
+ * a hidden one.  The apply worker leaves out those values only while the table is in doubt.
+ */
 #define IS_DUE \
 	"doubt IS NOT NULL AND is_supplied AND (doubt_kind > 'refill' OR NOT keeps_rows) AND NOT EXISTS (" \
 	"WITH RECURSIVE line (id) AS (SELECT t.\"table\"::oid UNION SELECT inhparent FROM line JOIN pg_inherits " \
@@ -47,8 +55,10 @@ ask_source(void *arg)
 }
 
 /*
- * The horizon is stored, because a busy table always has a writer that is older than the present.  A lack of ranges is
- * not stored if a GRANT would end it, because no description reports that GRANT.
+ * Stores whether the table has ranges, and the "horizon" of a newly published table: a transaction id at the source
+ * that is later than those of all its writers so far.  Later attempts use the same horizon, because a busy table always
+ * has a writer that is older than a new one.  A lack of ranges is not stored if a GRANT would end it, because the relay
+ * is not told of a GRANT.
  */
 static bool
 note_horizon(void *arg)
@@ -69,7 +79,7 @@ note_horizon(void *arg)
 	return true;
 }
 
-/* Returns whether the table has no blocks. */
+/* Returns whether the table has no blocks.  Raises an error while a writer from before its horizon is running. */
 static bool
 probe_source(TkRead *read)
 {
@@ -85,8 +95,9 @@ probe_source(TkRead *read)
 }
 
 /*
- * No snapshot settles the warning "skipped", so one that is under way goes on.  A rewrite may have moved rows behind
- * its cursor, which for an outbox are events.  is_empty: the table has had no rows before, and has none now.
+ * Warns each pipeline that sends the table.  If a snapshot is under way, a rewrite may have moved rows, or an outbox's
+ * events, into the part that was read already.  So that counts as lost changes.  Their warning "skipped" outlasts any
+ * snapshot, so the running one need not begin again.  is_empty: the table had no rows before, and has none now.
  */
 static void
 warn_pipelines(const TkDoubt *doubt, bool is_empty)
@@ -153,7 +164,7 @@ postpone_doubt(void *arg)
 	return true;
 }
 
-/* Returns false if the source has refused a question.  The first read has the error then. */
+/* Asks the source about all tables of the group.  Returns false if a query fails; the first read has the error. */
 static bool
 plan_group(const TkRelay *relay)
 {
@@ -180,7 +191,7 @@ plan_group(const TkRelay *relay)
 	return true;
 }
 
-/* An error of one table must not hold up the others, so after a refusal each table is asked for alone. */
+/* Settles or postpones these doubts.  If the common query fails, each table is tried alone, so that only one fails. */
 static void
 settle_group(const TkRelay *relay, const List *doubts)
 {

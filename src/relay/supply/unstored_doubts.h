@@ -9,7 +9,7 @@
 
 #include "relay/definition.h"
 
-/* Returns whether there may be more to do at once. */
+/* Settles one group of doubts, and commits.  Returns whether there may be more to do at once. */
 extern bool tk_settle_unstored_doubts(const TkRelay *relay);
 
 #endif							/* TK_RELAY_SUPPLY_UNSTORED_DOUBTS_H */

@@ -2,7 +2,8 @@
  * wipe.c
  *	  Removes deleted keys from the files of the extension's own tables.
  *
- * TRUNCATE won't do, because a publication of all tables would send it.
+ * Tables such as kafka.relay_wanted hold key values of the source's rows, and DELETE leaves those on the disk.  So a
+ * table that has become empty gets a new file.  TRUNCATE won't do, because a publication of all tables would send it.
  */
 #include "postgres.h"
 

@@ -16,7 +16,7 @@
 
 #include "server/catalog/update_locks.h"
 
-/* Two tables that are never free at once would starve the update.  After so many waits it locks as other DDL does. */
+/* Two tables that are never free at once would starve the update.  After this many waits it locks one by one. */
 #define MOST_SINGLE_WAITS 20
 
 /* One row for each script, from the update to 1.1 on.  test/t/upgrade/update.pl fails if a name is missing. */

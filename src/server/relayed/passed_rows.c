@@ -2,10 +2,11 @@
  * passed_rows.c
  *	  Writes and reads the messages in which a relay passes rows to its pipelines.
  *
- * A forged tuple could crash the process that reads it.  So a message counts only with an origin that SQL can't set.
+ * A forged tuple could crash the process that reads it, and any role can call pg_logical_emit_message().  So a message
+ * counts only if its WAL record has the replication origin TK_PASSED_ORIGIN, which SQL can't set.
  *
- * A row's note stands after its last value, and t_ctid has the note's offset.  So the note stays with the row wherever
- * the reorder buffer takes that.
+ * A row's note is stored inside the tuple, after the last value, and the block number of t_ctid has its offset.  So the
+ * note stays with the row when the reorder buffer copies it or spills it to disk.
  */
 #include "postgres.h"
 
@@ -79,7 +80,7 @@ tk_begin_passed_rows(Relation copy, char kind, TransactionId source_xid)
 	return message;
 }
 
-/* Decoding leaves this part of a header zero. */
+/* The offset number in t_ctid of a passed row.  In the rows that PostgreSQL decodes it is zero. */
 #define PASSED_MARK 1
 
 bool
@@ -88,7 +89,7 @@ tk_is_passed_row(HeapTuple decoded)
 	return decoded->t_data->t_ctid.ip_posid == PASSED_MARK;
 }
 
-/* The tuple gets the header of a decoded one, and not that of a composite value. */
+/* heap_form_tuple() writes the header of a composite value.  It is replaced by one like that of a decoded row. */
 void
 tk_append_passed_row(StringInfo message, HeapTuple row, const TkUnknownValues *note)
 {
@@ -117,7 +118,7 @@ tk_append_passed_row(StringInfo message, HeapTuple row, const TkUnknownValues *n
 	appendBinaryStringInfo(message, (const char *) note, (int) TK_UNKNOWN_VALUES_SIZE(note->ncolumns));
 }
 
-/* No error may be raised under the origin, so the transaction gets its id first. */
+/* Getting a transaction id can fail, and an error would leave the origin set.  So the id is assigned first. */
 void
 tk_write_passed_rows(StringInfo message)
 {

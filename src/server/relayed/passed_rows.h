@@ -2,7 +2,10 @@
  * passed_rows.h
  *	  The form in which a relay passes rows to its pipelines without writing them to a table.
  *
- * A transactional logical message has a head, and then heap tuples of the copy, each after its length.
+ * To "pass" rows is to write them into the relay's WAL as a transactional logical message.  Pipelines decode that
+ * message, and send its rows as rows of the relay's copy of the table.  The message has a TkPassedHead, and then heap
+ * tuples, each after its length.  A row may have a "note" (TkUnknownValues), which lists the columns whose nulls stand
+ * for unknown values, such as the TOASTed values that an UPDATE has left unchanged.
  */
 #ifndef TK_SERVER_PASSED_ROWS_H
 #define TK_SERVER_PASSED_ROWS_H
@@ -31,10 +34,10 @@ typedef struct TkPassedHead
 	TransactionId source_xid;
 } TkPassedHead;
 
-/* The head of a change is followed by the old and the new row.  With this kind, TkSupplyHead and any rows follow. */
+/* Existing rows for one pipeline: a TkSupplyHead and any number of rows follow.  A change has its old and new row. */
 #define TK_PASSED_SUPPLY 'r'
 
-/* With this kind the head names no file, and a wrapped message of the source follows (logical_messages.h). */
+/* A logical message of the source: it follows in its wrapped form (logical_messages.h).  The head names no file. */
 #define TK_PASSED_MESSAGE 'M'
 
 typedef struct TkSupplyHead
@@ -47,7 +50,7 @@ typedef struct TkSupplyHead
 /* Returns the row without the values that make it too large for a message, and adds their columns to *unknown. */
 extern HeapTuple tk_shrink_passed_row(Relation copy, HeapTuple row, Bitmapset **unknown);
 
-/* Returns NULL if there is nothing to note. */
+/* Returns the note for a row with these unknown columns and flags (relay_writes.h), or NULL if there are none. */
 extern TkUnknownValues *tk_make_passed_note(Relation copy, const Bitmapset *unknown, int flags);
 
 /* These three write a message.  row and note may be NULL.  A row must have no TOAST pointer. */
@@ -58,7 +61,7 @@ extern void tk_write_passed_rows(StringInfo message);
 /* Writes a message of the kind TK_PASSED_MESSAGE. */
 extern void tk_write_passed_message(const TkLogicalMessage *message);
 
-/* A source may be a relay too, and its stream doesn't tell the origin of a message. */
+/* Does a message of the source look like passed rows?  The source may be a relay too, and pgoutput hides origins. */
 extern bool tk_resembles_passed_rows(const TkLogicalMessage *message);
 
 /* Is the record such a message of this database?  Then this sets *head, and *rest to what follows the head. */
@@ -70,10 +73,10 @@ extern const char *tk_next_passed_row(StringInfo rest, uint32 *len);
 /* Returns a copy of the next row, or NULL. */
 extern HeapTuple tk_copy_passed_row(StringInfo rest);
 
-/* Returns the note of such a copy, or NULL.  row may be NULL. */
+/* Returns the note of a result of tk_copy_passed_row(), or NULL.  row may be NULL. */
 extern const TkUnknownValues *tk_find_passed_note(HeapTuple row);
 
-/* Takes a row of a change.  A passed one has no flags of transactions, and the copy may never have had it. */
+/* Was this row of a decoded change passed?  Then it has no transaction flags, and the copy may never have had it. */
 extern bool tk_is_passed_row(HeapTuple decoded);
 
 #endif							/* TK_SERVER_PASSED_ROWS_H */

@@ -2,6 +2,10 @@
  * source_scan.h
  *	  Reads the rows of a supplied table at a relay's source, for the layers below the relay.
  *
+ * A table is "supplied" if the relay's copy doesn't have its rows (supplied.h).  A scan reads it in "ranges": short
+ * reads in the order of a unique index, each with a snapshot of its own.  A "doubt" is the relay's record that the
+ * table's rows may have changed outside the replication stream, as by a rewrite.
+ *
  * relay/supply/scans.c has the functions.  They need a transaction, and check no privileges.  The caller must not have
  * locked the table, because they wait for the stream, which may have to alter it.
  */
@@ -16,7 +20,7 @@ typedef struct TkSourceScan
 {
 	Oid			root;			/* is locked together with the leaf */
 	Oid			leaf;
-	bool		is_sample;		/* a read waits for no rate, and an error only sets is_outdated */
+	bool		is_sample;		/* ignore max_read_rate; an error only sets is_outdated */
 	bool		by_blocks;		/* read_range() uses no index, and may miss or repeat a row that is updated */
 
 	/* The first call of plan() sets these. */
@@ -26,10 +30,10 @@ typedef struct TkSourceScan
 	bool		has_collation;	/* the key has one, so its index may skip rows unnoticed */
 	bool		is_planned;
 
-	/* The table has left, or has got another key, mode or doubt.  Nothing more is read. */
+	/* The table is gone or stored, or has got another key, a doubt or an obstacle.  Nothing more is read. */
 	bool		is_outdated;
 
-	/* The source's index is unsound, or the source is another server.  Nothing more is read.  Has the hint too. */
+	/* Why reading has stopped, with a hint: the source's index is corrupt, or another server has answered. */
 	const char *refusal;
 	struct TkScanCursor *cursor;	/* valid from plan() until disconnect() */
 } TkSourceScan;
@@ -43,16 +47,16 @@ typedef void (*TkTakeRows) (Relation leaf, const List *rows, const List *keys, v
 typedef struct TkSourceScanner
 {
 	/*
-	 * Waits, or returns false, while another process scans.  The connection is closed with the current memory
-	 * context at the latest.
+	 * Only one process of a database scans at a time.  While another one does, this waits, or returns false if
+	 * "waits" is false.  The connection is closed with the current memory context at the latest.
 	 */
 	bool		(*connect) (bool waits);
 	void		(*disconnect) (void);
 
-	/* Begins at the first range.  All later reads see each transaction that the relay has applied by now. */
+	/* Starts the scan at its first range.  All later reads see each transaction that the relay has applied. */
 	void		(*plan) (TkSourceScan *scan);
 
-	/* Returns false after the last range.  Each row comes once, if it exists and keeps its key all the time. */
+	/* Reads the next range; false: it was the last.  A row comes once if it exists with one key all the time. */
 	bool		(*read_range) (TkSourceScan *scan, TkTakeRows take, void *arg);
 	void		(*read_keys) (TkSourceScan *scan, const List *keys, TkTakeRows take, void *arg);
 

@@ -1,6 +1,9 @@
 /*
  * supplied.c
  *	  The pipelines' side of the tables kafka.relay_supply and kafka.relay_wanted.  relay/supply has the other side.
+ *
+ * A row of kafka.relay_supply tells how far the relay has read a table for a pipeline.  A row of kafka.relay_wanted has
+ * the keys of rows that a pipeline asks for.  supplied.h explains the words.
  */
 #include "postgres.h"
 
@@ -116,7 +119,10 @@ tk_propose_storing(Oid relid)
 					quote_relay());
 }
 
-/* A table that is unlogged or has an obstacle is not sent, and gets a snapshot or a warning when that has ended. */
+/*
+ * The relay can't read a table that is unlogged or has an obstacle (a reason why it can't be copied).  Its snapshot
+ * counts as ended or refused.  When the cause is gone, the table gets a new snapshot or a warning.
+ */
 bool
 tk_find_supply(int32 pipeline_id, Oid relid, TkSupply *supply)
 {

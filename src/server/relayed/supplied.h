@@ -2,7 +2,13 @@
  * supplied.h
  *	  Tables whose existing rows a relay supplies through its WAL, because it doesn't store them.
  *
- * Whatever rows the copy of such a table has, they say nothing about the table.  No function here needs SPI.
+ * A relay has a "copy" of each table of its source.  If the option "store" leaves a table out, its copy is only a
+ * definition.  When a pipeline needs existing rows of that table, the relay reads them at the source, and writes them
+ * into its WAL: it "supplies" them.  For a snapshot it reads in "ranges", short reads that need a unique index.  Single
+ * rows are "wanted" by their keys.  See "Tables that aren't stored" in relay/README.
+ *
+ * While a table changes between stored and supplied, its copy may have some rows, on which callers must not rely.  No
+ * function here needs SPI.
  */
 #ifndef TK_SERVER_CATALOG_SUPPLIED_H
 #define TK_SERVER_CATALOG_SUPPLIED_H
@@ -46,18 +52,18 @@ extern bool tk_is_supplied(Oid relid);
 /* Is the table supplied, and not known to be empty? */
 extern bool tk_may_have_supplied_rows(Oid relid);
 
-/* Does the option "store" leave the table out?  Whether it is supplied follows only later. */
+/* Does the option "store" leave the table out?  After a change of that option, tk_is_supplied() follows later. */
 extern bool tk_is_unstored(Oid relid);
 
 /* Is the leaf supplied, and can't be read by ranges, as far as the relay knows? */
 extern bool tk_lacks_ranges(Oid relid);
 
-/* Return the call that has a table stored, and a sentence that also waits for its copy and begins with these words. */
+/* For hints.  The first returns the CALL that stores the table, and the second a sentence that adds the wait. */
 #define TK_STORING_HINT "Let the relay store the table: "
 extern char *tk_format_storing(Oid relid);
 extern char *tk_propose_storing(Oid relid);
 
-/* Returns false if the table isn't supplied. */
+/* Fills in the progress of the pipeline's snapshot of the table.  Returns false if the table isn't supplied. */
 extern bool tk_find_supply(int32 pipeline_id, Oid relid, TkSupply *supply);
 
 /* A snapshot of the table begins, so the relay must begin with the first range. */
@@ -66,13 +72,16 @@ extern void tk_reset_supply(int32 pipeline_id, Oid relid);
 /* Returns the replica identity's index, or else the primary key.  Takes no lock, and works in decoding too. */
 extern TkSupplyKey tk_find_supply_key(Relation copy);
 
-/* Returns the text of an array with the texts of the key's columns.  NULL: a column is null, or there is none. */
+/* Returns the row's key as the literal of a text array, such as {"7","eu"}.  NULL: no key, or a null in it. */
 extern char *tk_print_supply_key(Relation copy, const TkSupplyKey *key, HeapTuple row);
 
 /*
- * Has the rows with these keys (char *) sent as "r" once this transaction has committed.  Each row comes as it is at
- * its place in the stream, and is left out with a warning if it can't be sent.  tk_await_snapshots() waits for them.
- * is_in_slot: a successor of the relay would want the same rows because of changes in the source's slot.
+ * Asks for the rows with these keys (char *, from tk_print_supply_key()).  After this transaction has committed, the
+ * pipeline sends them with the operation "r", each in the version that is current at that point of the stream.  A row
+ * that can't be sent is left out with a warning.  tk_await_snapshots() waits for the rows.
+ *
+ * is_in_slot: the keys come from changes that the source's slot still has, so a relay that replaces this one would ask
+ * for the same rows by itself.
  */
 extern void tk_want_rows(int32 pipeline_id, Oid relid, const TkSupplyKey *key, const List *keys, bool is_in_slot);
 
