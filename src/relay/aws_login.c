@@ -16,7 +16,7 @@
 #include "relay/conninfo.h"
 #include "server/runtime/process.h"
 
-/* A process can't keep watch at the source while it waits for a key. */
+/* The wait for AWS credentials is short, because the process can't watch its source meanwhile. */
 #define KEY_WAIT_MS 5000
 
 static const char *
@@ -66,7 +66,7 @@ make_token(const char *host, const char *port, const char *user)
 	return token;
 }
 
-/* libpq uses no TLS on a Unix socket, whatever sslmode says. */
+/* A Unix socket is refused, because libpq uses no TLS there, whatever sslmode says. */
 char *
 tk_sign_conninfo(const char *conninfo)
 {

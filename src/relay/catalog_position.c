@@ -24,10 +24,10 @@
 #include "server/failpoint.h"
 #include "server/runtime/clock.h"
 
-/* The state and the caller are told after this time what the call waits for. */
+/* After this time kafka.relays and a NOTICE name the transaction for which the call waits. */
 #define PATIENCE_MS TK_PAUSE(5000)
 
-/* An event trigger writes to the table "message".  A migration that none reports has locked its table. */
+/* Finds an open migration: our event trigger has written to "message" in it, or it has locked a table of the relay. */
 #define FIND_MIGRATION \
 	"SELECT coalesce('the open transaction of process ' || min(l.pid), " \
 	"format('the prepared transaction %L', min(p.gid))) " \
@@ -94,7 +94,7 @@ watch_slot_creation(void)
 		show_wait(tk_text_at(tk_source_query(wait.control, "SELECT " TK_FIND_AWAITED, TK_ARGS(wait.reader_pid)), 0, 0));
 }
 
-/* An error may have ended the last call amid its wait. */
+/* wait.control is reset first, because an error may have ended the previous call during its wait. */
 TkSource *
 tk_connect_catalog_reader(const TkRelay *relay)
 {

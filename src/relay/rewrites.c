@@ -22,7 +22,7 @@
 #include "server/table/types.h"
 #include "sql/ddl/shapes.h"
 
-/* Returns whether the altered columns are known, in one row with the name of each, or in one with null. */
+/* Has a row for each altered column, or one with a null name.  The first field tells if the columns are known. */
 #define FIND_REWRITE \
 	"SELECT r ? 'columns', c ->> 'name' " \
 	"FROM kafka.relay_table CROSS JOIN jsonb_extract_path(description, 'rewrite') r " \

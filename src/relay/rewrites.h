@@ -10,8 +10,8 @@
 #include "sql/tables/sent.h"
 
 /*
- * Returns false, and gives no warning, if the option is true or the doubt "why" has another cause than a rewrite.
- * has_same_keys: a comparison of the copy has found only other values.
+ * Warns of a rewrite of the copy "relid".  Returns false, without a warning, if resend_history is true or a rewrite is
+ * not the only cause of the doubt "why".  has_same_keys: a comparison of the copy has found only other values.
  */
 extern bool tk_warn_of_rewrite(const TkSentTable *table, Oid relid, bool has_same_keys, const char *why);
 

@@ -1,8 +1,13 @@
 /*
  * backlog.c
- *	  Passes the changes that an adopted slot has from before the copies' descriptions.
+ *	  Checks the changes that an adopted slot has from before the copies were created.
  *
- * No copy is altered or written for such a change.  Ranges begin only after the backlog, and so see all its changes.
+ * A relay that replaces a lost one "adopts" its slot, and creates the copies from the source's present catalog.  The
+ * slot's older changes are the "backlog", and may have been made under other table definitions.  A change that fits the
+ * present copy is passed to the pipelines (change.c).  Any other is left out, with a warning.
+ *
+ * No copy is altered or written for such a change.  Stored copies are filled only after the backlog, by reads that see
+ * all its changes.
  */
 #include "postgres.h"
 
@@ -33,8 +38,8 @@ try_change(void *arg)
 }
 
 /*
- * A Relation message shows neither a renamed label nor a new NOT NULL.  The trial writes nothing, so that no row needs
- * a transaction id of its own.
+ * Returns whether the copy's columns accept the change's values.  The Relation message can't tell, because it shows
+ * neither a renamed enum label nor a new NOT NULL.  The subtransaction writes nothing, and so uses no transaction id.
  */
 static bool
 has_fitting_values(Change change)
@@ -48,6 +53,7 @@ has_fitting_values(Change change)
 	return error == NULL;
 }
 
+/* Does this Update message lack an unchanged TOASTed value, which its old row doesn't have either? */
 static bool
 leaves_values_alone(StringInfoData update)
 {

@@ -2,6 +2,9 @@
  * change.c
  *	  Builds the rows of a change from its message alone, and passes them to the pipelines.
  *
+ * To "pass" a change is to write it into a logical message, which pipelines decode as a change of the relay's copy of
+ * the table (server/relayed/passed_rows.h).  The apply worker does so if the copy has no rows, or may have wrong ones.
+ *
  * The passed rows are those that PostgreSQL would log for the same change of the copy.  So pipelines make the same
  * records of them, whatever rows the copy has.
  */
@@ -47,7 +50,7 @@ get_status(const LogicalRepTupleData *data, int place)
 	return place >= 0 && place < data->ncols ? data->colstatus[place] : 0;
 }
 
-/* A Relation message doesn't show DROP NOT NULL, but the first null does. */
+/* Opens the copy.  A Relation message doesn't show DROP NOT NULL, so a null in a NOT NULL column alters the copy. */
 static void
 open_copy(TkStreamedChange *change)
 {
@@ -105,7 +108,10 @@ tk_read_streamed_value(Form_pg_attribute column, char *text)
 	return InputFunctionCall(&inputs[type]->function, text, inputs[type]->parameter, column->atttypmod);
 }
 
-/* A TOASTed value that an UPDATE has left alone is in the message only if the old row has it. */
+/*
+ * Builds a row of the copy from the message.  An unchanged TOASTed value is taken from the message's old row.  If that
+ * lacks it too, the column is null, and is added to change->unknown.
+ */
 static HeapTuple
 build_row(TkStreamedChange *change, const LogicalRepTupleData *data, bool only_identity)
 {
@@ -163,7 +169,7 @@ tk_close_change(TkStreamedChange *change)
 	PopActiveSnapshot();
 }
 
-/* The user may have given a copy REPLICA IDENTITY FULL for the sake of a row filter. */
+/* Does only the copy have REPLICA IDENTITY FULL?  A user may have set that for the sake of a row filter. */
 static bool
 logs_more_than_source(const TkStreamedChange *change)
 {
@@ -171,7 +177,7 @@ logs_more_than_source(const TkStreamedChange *change)
 		change->map->remoterel.replident != REPLICA_IDENTITY_FULL;
 }
 
-/* An UPDATE logs the old key if the key has changed, or if the source has logged it because it is TOASTed. */
+/* Returns the old key as PostgreSQL would log it, or NULL.  An UPDATE logs it only if it has changed or is TOASTed. */
 static HeapTuple
 extract_old_key(const TkStreamedChange *change)
 {
@@ -197,7 +203,10 @@ extract_old_key(const TkStreamedChange *change)
 	return is_logged && key != NULL ? heap_form_tuple(columns, values, nulls) : NULL;
 }
 
-/* A filter on columns that the source doesn't log gets the copy's old row, which is what the topic has. */
+/*
+ * Returns the old row to pass, or NULL.  If only the copy has REPLICA IDENTITY FULL, that is the copy's row "own".  It
+ * has the values that the topic has, and a row filter needs them for the columns that the source doesn't log.
+ */
 static HeapTuple
 choose_old_row(const TkStreamedChange *change, HeapTuple own)
 {

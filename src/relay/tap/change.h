@@ -1,6 +1,6 @@
 /*
  * change.h
- *	  A change of the stream as rows of its copy, and the way of these rows to the pipelines.
+ *	  Builds the rows of a change from its pgoutput message, and passes them to the pipelines.
  */
 #ifndef TK_RELAY_TAP_CHANGE_H
 #define TK_RELAY_TAP_CHANGE_H
@@ -24,7 +24,7 @@ typedef struct TkStreamedChange
 	int			column;			/* the one that is being read */
 	HeapTuple	old;			/* at least the replica identity; NULL: an INSERT, or nothing needs it */
 	HeapTuple	new;			/* NULL: a DELETE */
-	Bitmapset  *unknown;		/* columns whose nulls stand for other values */
+	Bitmapset  *unknown;		/* columns that are null only because their values are unknown */
 } TkStreamedChange;
 
 /* Returns the value of a copy's column for its text in a message. */

@@ -1,12 +1,15 @@
 /*
  * confirmation.c
- *	  Keeps the source's slot before what the relay's standbys lack, and with "confirm": "kafka" before what Kafka
- *	  lacks.
+ *	  Decides how far the apply worker confirms the source's slot.
  *
- * A slot that the source invalidates loses changes for certain, and the relay's disk only if it is lost too.  So above
- * half of the source's max_slot_wal_keep_size the relay confirms what its disk has: it "relies on its disk".  The other
- * half is for the time that the source takes to release the WAL, because restart_lsn follows a confirmation only at the
- * next record of running transactions.  A successor sees the gap, because the slot has passed the progress record.
+ * The slot must keep the changes that the relay's awaited standbys lack.  With "confirm": "kafka" it also keeps those
+ * that Kafka lacks, so that a new relay can send them if this one is lost.
+ *
+ * The second rule has an exception.  If the source invalidates the slot, changes are lost for certain, whereas those on
+ * the relay's disk are lost only with that disk.  So above half of the source's max_slot_wal_keep_size the relay
+ * confirms what its disk has: it "relies on its disk".  The other half is for the time that the source takes to release
+ * the WAL, because restart_lsn follows a confirmation only at the next running-xacts record.  If the relay is lost
+ * meanwhile, a new one notices the gap, because the slot is after the position in the progress record.
  */
 #include "postgres.h"
 
@@ -48,7 +51,10 @@ read_options(bool *confirms_kafka)
 	return standbys;
 }
 
-/* Under load the standbys never have the newest position, so one position is awaited until they have it. */
+/*
+ * Returns the source's position up to which the standbys have the relay's commits.  Under load they never have the
+ * newest commit.  So one position is remembered until they have reached it, and only then the next one.
+ */
 static XLogRecPtr
 limit_to_standbys(XLogRecPtr durable, int standbys)
 {
@@ -67,9 +73,9 @@ limit_to_standbys(XLogRecPtr durable, int standbys)
 }
 
 /*
- * Is the slot above half of its limit, and would it help to confirm the WAL from "confirmed" to "durable"?  An open
- * transaction at the source retains WAL however much is confirmed.  So those bytes must also be a quarter of what the
- * limit has left, which is much more than pipelines lack while they keep up.
+ * Does the slot retain more than half of its limit, and would it help to confirm the WAL from "confirmed" to "durable"?
+ * An open transaction at the source retains WAL however much is confirmed.  So those bytes must also exceed a quarter
+ * of the room left under the limit, which is much more than pipelines lag while they keep up.
  */
 static bool
 endangers_slot(const TkRelayState *state, XLogRecPtr confirmed, XLogRecPtr durable)
@@ -82,8 +88,9 @@ endangers_slot(const TkRelayState *state, XLogRecPtr confirmed, XLogRecPtr durab
 }
 
 /*
- * Kafka is always some seconds behind the disk, so it would never reach a slot that follows the disk.  The slot
- * therefore waits as soon as Kafka's position moves again.  in_kafka is Invalid while that position isn't known.
+ * Returns the position to confirm with "confirm": "kafka", and begins or ends the reliance on the disk.  Kafka is
+ * always some seconds behind the disk, so it would never catch up with a slot that follows the disk.  The slot
+ * therefore stops as soon as Kafka's position moves again.  in_kafka is Invalid while that position isn't known.
  */
 static XLogRecPtr
 limit_to_kafka(const TkRelayState *state, XLogRecPtr confirmed, XLogRecPtr durable, XLogRecPtr in_kafka)
@@ -104,7 +111,7 @@ limit_to_kafka(const TkRelayState *state, XLogRecPtr confirmed, XLogRecPtr durab
 	return Min(durable, in_kafka);
 }
 
-/* The source's positions can go back between two workers, so one from before this worker's start doesn't count. */
+/* state.in_kafka counts only if it is from after this worker's start, because the source may have failed over. */
 XLogRecPtr
 tk_find_confirmable(XLogRecPtr durable)
 {

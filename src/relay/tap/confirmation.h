@@ -9,7 +9,7 @@
 
 #include "access/xlogdefs.h"
 
-/* Takes the source's position up to which the relay's own disk has all.  The result never goes back. */
+/* Returns the position to confirm, which never goes back.  durable: the relay's disk has the stream up to here. */
 extern XLogRecPtr tk_find_confirmable(XLogRecPtr durable);
 
 #endif							/* TK_RELAY_TAP_CONFIRMATION_H */

@@ -1,6 +1,6 @@
 /*
  * direct.h
- *	  Applies a change to its copy in PostgreSQL's place.
+ *	  Applies a change to the relay's copy of its table, in place of PostgreSQL's code for that.
  */
 #ifndef TK_RELAY_TAP_DIRECT_H
 #define TK_RELAY_TAP_DIRECT_H

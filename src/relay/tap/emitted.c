@@ -2,10 +2,11 @@
  * emitted.c
  *	  Passes the messages of pg_logical_emit_message() at the source to the pipelines that have the option "messages".
  *
- * Any role at the source can write large messages, so the stream asks for messages only while a pipeline wants some.  A
- * stream without them moves past their transactions.  But the call that sets the option sends an invalidation before it
- * returns, and the worker looks for one between reading from the stream and applying what it has read.  So the worker
- * ends before it passes a transaction that has committed after that call, and the next worker asks for messages.
+ * Any role at the source can write large messages, so the apply worker asks pgoutput for messages only while a pipeline
+ * wants some.  A stream without them skips them for good, so the worker must notice a new option in time.  The call
+ * that sets the option sends an invalidation before it returns, and the worker looks for one between reading from the
+ * stream and applying what it has read.  So the worker ends before it applies a transaction that has committed after
+ * that call, and the next worker asks for messages.
  */
 #include "postgres.h"
 
@@ -25,7 +26,7 @@
 #include "server/relayed/passed_rows.h"
 #include "server/runtime/clock.h"
 
-/* A pipeline that is dropped or restored sends no invalidation. */
+/* The options are also read at this interval, because dropping or restoring a pipeline sends no invalidation. */
 #define OPTIONS_MS 2000
 
 /* In the flags of pgoutput's Message */
