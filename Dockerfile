@@ -56,7 +56,7 @@ RUN gosu postgres initdb --no-sync --auth=reject /tmp/trial >/dev/null && \
     rm -r /tmp/trial
 
 # Without a relay's settings the entrypoint is the base image's, and the health check always succeeds. The start
-# period is for a relay's first copy, which a restart would begin anew.
+# period is for a relay's first copy, because the check fails until that copy has ended.
 RUN ln -s ../lib/kafka-relay/kafka-relay /usr/local/bin/ && command -v docker-ensure-initdb.sh && \
     python3 -m compileall -q /usr/local/lib/kafka-relay
 HEALTHCHECK --interval=10s --timeout=30s --start-period=1h --retries=6 CMD ["kafka-relay", "health"]
