@@ -2,8 +2,9 @@
  * cut.c
  *	  The option cut_large_values: a record that is too large gets placeholders for its largest values.
  *
- * Consumers keep the new row, so it loses a value only if cutting the whole old row would not be enough.  Values are
- * cut after decode/missing.c has looked for those that the WAL lacks, so a relay never fetches a row because of a cut.
+ * To "cut" a value is to replace it by the placeholder.  Consumers keep the new row, so that row loses a value only if
+ * cutting all of the old row would not be enough.  Values are cut after decode/missing.c has looked for those that the
+ * WAL lacks.  So a relay doesn't take a cut value for a missing one, and never reads a row at its source for it.
  */
 #include "postgres.h"
 
@@ -17,7 +18,7 @@
 #include "records/envelope/partition_text.h"
 #include "server/runtime/process.h"
 
-/* Placeholder and header could outweigh a smaller value.  Numbers, times and enums thus keep their values. */
+/* Smaller values are never cut, because placeholder and header could be larger.  So numbers, times and enums stay. */
 #define CUT_MIN 256
 
 /* The old or the new row of a change */
@@ -29,6 +30,7 @@ typedef struct Row
 	const char *first_cut;		/* the name of a column, or NULL */
 } Row;
 
+/* Returns the old or the new row with the encoded size of each value.  Columns of the key and of partition_by stay. */
 static Row
 measure_row(const TkChange *change, bool old)
 {
@@ -61,7 +63,10 @@ measure_row(const TkChange *change, bool old)
 	return row;
 }
 
-/* Cuts values until the record may fit without these and "saved" further bytes.  Returns whether it has cut any. */
+/*
+ * Cuts the row's largest values until the record may fit, and returns whether it has cut any.  "saved" is the number of
+ * bytes that the caller can still cut from the other row.
+ */
 static bool
 cut_largest(const TkRelation *relation, Row *row, const TkRecord *record, size_t saved)
 {
@@ -82,6 +87,7 @@ cut_largest(const TkRelation *relation, Row *row, const TkRecord *record, size_t
 	return row->total < total;
 }
 
+/* Replaces the records by those of "change".  The counters are set back first, so the records keep their numbers. */
 static void
 encode_again(const TkChange *change, TkRecord *records, int n, size_t begin, uint64 events)
 {
@@ -93,7 +99,7 @@ encode_again(const TkChange *change, TkRecord *records, int n, size_t begin, uin
 												  change, tk_append_buffer(), records);
 }
 
-/* Only the first record can have the old row, and only the last one the new row. */
+/* Do all records of a change fit?  Only the first can have the old row, and only the last the new one. */
 static bool
 records_fit(TkTopicRoute *route, const TkRecord *records, int n)
 {
@@ -111,7 +117,7 @@ warn_of_cut(TkWarningKind kind, const TkRelation *relation, Oid leaf, const char
 					  tk_propose_higher_limits(relation->route, size));
 }
 
-/* Returns false if no cut is enough.  Then the records are whole again. */
+/* Cuts values, and warns of that.  Returns false, with the original records, if cutting can't make them fit. */
 static pg_noinline bool
 cut_until_fit(const TkChange *change, Oid leaf, TkRecord *records, int n, size_t begin, uint64 events)
 {
@@ -158,7 +164,7 @@ tk_cut_large_values(const TkChangeId *id, const TkChange *change, Oid leaf, TkRe
 			return;
 	}
 
-	/* If only the broker knows the limit, its refusal lets the next start cut records of this size. */
+	/* If only the broker knows the limit, note the size.  After a refusal the next start cuts such records. */
 	if (tk_batch_limit(route) == 0)
 		tk_note_extras(id, Max(records[0].key.len + records[0].value.len,
 							   records[n - 1].key.len + records[n - 1].value.len));

@@ -9,9 +9,9 @@
 #include "server/change_id.h"
 
 /*
- * Encodes the n records of a row again, with placeholders, if that makes them fit.  Their bytes are the buffer's last,
- * from "begin" on, and the encoder has counted "events" for them.  The table or partition "leaf" gets the warnings.
- * The caller must check the buffer.
+ * If the n records of a change are too large, encodes them again with placeholders, provided that they fit then.  They
+ * must be the last bytes of the append buffer, from the offset "begin" on.  "events" is what they have added to the
+ * transaction's count of events.  "leaf" gets the warnings.  The caller must check whether the buffer has failed.
  */
 extern void tk_cut_large_values(const TkChangeId *id, const TkChange *change, Oid leaf, TkRecord *records, int n,
 								size_t begin, uint64 events);

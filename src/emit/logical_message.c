@@ -56,7 +56,9 @@ tk_logical_messages_init(void)
 	if (schemas != NULL && !tk_schemas_register(schemas, name.topic, &trouble))
 		tk_stop_sticky(TK_STATE_FAILED, trouble.hint, "%s", trouble.reason);
 
-	/* The plan has the empty names for "source".  These are for the counts in a transaction's END. */
+	/*
+	 * The plan has taken the empty names for the field "source".  These names are for a transaction's END record.
+	 */
 	relation.schema = "pg_catalog";
 	relation.table = "pg_logical_emit_message";
 }
@@ -67,7 +69,7 @@ tk_logical_message_limit(void)
 	return Min(tk_client_limits->record, TK_LOGICAL_MESSAGE_MAX);
 }
 
-/* Sets *value to the prefix in UTF-8.  Returns false if it has only the part before a character without such a form. */
+/* Sets *value to the prefix in UTF-8.  Returns false if a character can't be converted; *value then ends before it. */
 static bool
 convert_prefix(const char *prefix, TkValue *value)
 {
@@ -110,7 +112,7 @@ tk_emit_logical_message(const TkChangeId *id, TkLogicalMessage message)
 
 	tk_emitted->position = id->lsn;
 
-	/* A message is known by its end, so it comes before a row that has the same position. */
+	/* After a takeover, skip what Debezium has sent.  A message's LSN is its end, so equality means "sent" too. */
 	if (tk_is_overlapping(id->xid, id->commit_lsn) && id->lsn <= tk_pipeline->takeover->sent.change_lsn)
 	{
 		tk_count_sent_event(&relation);

@@ -56,7 +56,7 @@ expects_stale_keys(const TkComparison *c)
 	return c->seen_kept_keys != NIL || (kinds & TK_WARNING_BIT(TK_WARNING_TRUNCATED)) != 0;
 }
 
-/* The pipeline fetches values for a topic that it knows to be compacted (decode/missing.c). */
+/* By default a compacted topic gets no placeholders, because the pipeline fetches the values (decode/missing.c). */
 void
 tk_choose_excuses(TkComparison *c, bool may_be_rewritten)
 {

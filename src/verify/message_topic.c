@@ -2,9 +2,9 @@
  * message_topic.c
  *	  Tells kafka.check() whether a connector has sent messages of pg_logical_emit_message().
  *
- * Debezium sends them without any setting, and a pipeline only with the option "messages".  So only their topic shows
- * that a takeover would end them.  Scripts fail on the state "warning", so the row is mere advice unless the topic has
- * such records.
+ * Debezium sends such messages without any setting, but a pipeline only with the option "messages".  So the connector's
+ * configuration doesn't show whether consumers would miss them after a takeover.  Only their topic does.  Scripts fail
+ * if a row of kafka.check() has the state "warning", so the row has that state only if the topic has records.
  */
 #include "postgres.h"
 
@@ -32,7 +32,7 @@ add_row(TkKeyCheck *request, const char *topic, const char *state, const char *f
 	request->nrows++;
 }
 
-/* A router may give tables or transactions the same topic as messages. */
+/* Does this topic also get the records of a table, or BEGIN and END records?  A topic rule can cause that. */
 static bool
 is_shared(const TkNaming *naming, const char *topic, const List *table_topics)
 {
@@ -57,7 +57,7 @@ tk_check_message_topic(TkKeyCheck *request, const List *table_topics)
 		add_row(request, name.topic, "ok", "the topic is not searched for them, because it gets other records too");
 	else if (!tk_read_tail(&tail, &error))
 	{
-		/* The ACL Describe shows the offsets, and an empty topic isn't read.  So only records need the ACL Read. */
+		/* An empty topic isn't read.  So if the partitions are known but reading is denied, it has records. */
 		if (tail.partitions > 0 && error.cause == TK_CAUSE_AUTHORIZATION)
 			add_row(request, name.topic, "warning", "the topic is not empty");
 		else

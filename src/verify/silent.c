@@ -1,16 +1,18 @@
 /*
  * silent.c
- *	  Finds out whether a new file of a table that a relay doesn't store has other rows than the old one.
+ *	  Finds out whether a rewrite at a relay's source has changed the rows of a table that the relay doesn't store.
  *
- * The source's catalog doesn't always tell VACUUM FULL from ALTER ... TYPE ... USING with the same type, and only the
- * topic has the old rows.  So the repairer compares the two, also without the option auto_repair.  It sends nothing,
- * and stores no result.  A request stays in kafka.relay_comparison until the transaction that draws the conclusion.
- * The same comparison checks the user's word that nobody has written to the source while it was upgraded.
+ * VACUUM FULL and ALTER ... TYPE ... USING with the same type both give a table a new file, and the source's catalog
+ * doesn't always tell them apart.  Only the topic has the old rows.  So the repairer (the process of auto_repair)
+ * compares the table with its topic, even if that option is off.  The comparison is "silent": it sends nothing, and
+ * stores no result.  It also checks the user's claim that nobody has written to the source during an upgrade.
  *
- * Only a difference that the options don't explain gives a warning (excuses.c).  No outcome settles a warning.
+ * A request is a row of kafka.relay_comparison, which is deleted in the transaction that gives the warning, if any.
+ * Only a difference that the options don't explain gives one (excuses.c).  No outcome removes a warning.
  *
  * Only the requested leaves are read.  But a record doesn't name its leaf, so only a read of all leaves shows a stale
- * key.  If a leaf may have lost keys, a further request names the sent table itself, and stands for all its leaves.
+ * key, one that the topic has and the table lacks.  If a leaf may have lost keys, a further request names the sent
+ * table itself, and stands for all its leaves.
  */
 #include "postgres.h"
 
@@ -44,7 +46,7 @@
 #define ATTEMPTS_OF(request) DatumGetInt32(tk_get_value(request, "attempts"))
 #define TRUST_OF(request) ((TkTrust) DatumGetInt32(tk_get_value(request, "trust")))
 
-/* Returns the tables (TkSentTable) as which pipelines send the leaf's rows. */
+/* Returns the tables (TkSentTable) under whose names pipelines send the leaf's rows, without outboxes. */
 static List *
 find_senders(Oid leaf)
 {
@@ -186,7 +188,10 @@ tk_find_silent_trust(Oid relid)
 	return trust;
 }
 
-/* Ends the requests from before the comparison.  what: NULL if the topic is right. */
+/*
+ * Deletes the requests that the comparison has answered, and warns or requests a snapshot.  A request with 0 attempts
+ * has come during the comparison, and stays.  what: ends the sentence "its topic ..."; NULL if the topic is right.
+ */
 static void
 conclude(Oid relid, TkWarningKind kind, const char *what)
 {
@@ -210,7 +215,7 @@ conclude(Oid relid, TkWarningKind kind, const char *what)
 	if (what == NULL || (leaves = tk_make_oid_set(leaves)) == NIL)
 		return;
 
-	/* A restore may have left rows out, whose keys auto_repair must not delete. */
+	/* An upgrade by dump and restore may have lost rows, whose keys auto_repair must not delete. */
 	warning.loses_no_rows = has_new_file;
 	warning.members = has_stale_keys ? NIL : leaves;
 	warning.reason = psprintf("table %s %s, and its topic %s", tk_qualified_name(relid),
@@ -223,7 +228,7 @@ conclude(Oid relid, TkWarningKind kind, const char *what)
 	tk_note_table_change();
 }
 
-/* The rewrite may have changed keys, so a snapshot must not settle this warning.  A later comparison does. */
+/* The rewrite may have changed keys.  So the warning is "skipped", which a comparison removes, but no snapshot. */
 void
 tk_fail_silent_comparison(Oid relid, const char *why)
 {
@@ -247,7 +252,9 @@ tk_begin_silent_comparison(Oid relid)
 	return attempts > 0 && attempts <= ATTEMPTS_MAX;
 }
 
-/* With a row filter, the option key or partition_by, new values in any column can leave stale keys. */
+/*
+ * With a row filter, "key" or partition_by, a new value in any column can leave a stale key.  So all leaves are read.
+ */
 List *
 tk_choose_silent_leaves(const TkComparison *c)
 {
@@ -266,8 +273,9 @@ tk_choose_silent_leaves(const TkComparison *c)
 }
 
 /*
- * Keys that were meant to stay say nothing about the new file.  If a table can never be compared, as one without a key,
- * the user's word counts.
+ * Gives the warning that the findings call for.  Stale keys alone give none if the topic is expected to have some, as
+ * after a dropped partition.  If a table can never be compared, as one without a key, the user's claim after an upgrade
+ * is believed.
  */
 void
 tk_end_silent_comparison(const TkComparison *c)

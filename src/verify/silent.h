@@ -34,7 +34,7 @@ extern void tk_start_silent_comparisons(void);
  */
 extern List *tk_list_silent_comparisons(int32 pipeline_id, List **tried);
 
-/* Returns whether the table is to be compared.  The caller must commit first. */
+/* Counts an attempt, and returns whether the table is to be compared.  Commit before the comparison begins. */
 extern bool tk_begin_silent_comparison(Oid relid);
 extern void tk_end_silent_comparison(const struct TkComparison *c);
 
@@ -44,7 +44,7 @@ extern List *tk_choose_silent_leaves(const struct TkComparison *c);
 /* Returns the least trust among the requests that the table's comparison is to answer. */
 extern TkTrust tk_find_silent_trust(Oid relid);
 
-/* Gives the table its warning, because no comparison can spare it. */
+/* Warns that the topic may differ, because the comparison has failed for this reason. */
 extern void tk_fail_silent_comparison(Oid relid, const char *why);
 
 #endif							/* TK_VERIFY_SILENT_H */

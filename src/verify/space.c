@@ -3,7 +3,7 @@
  *	  Keeps the temporary files of a comparison from filling a relay's disk.
  *
  * That disk may be far smaller than the source's tables, and the server stops if it can't write its WAL.  So the files
- * leave a reserve, and as much as the WAL may still grow.
+ * must leave RESERVE bytes free, and also the room that the WAL needs to grow to max_wal_size.
  */
 #include "postgres.h"
 
@@ -25,6 +25,7 @@
 #define LOOK_BYTES (4 * MB)
 #define TABLESPACES_MAX 32
 
+/* Returns by how many bytes the WAL may still grow on the file system of this path. */
 static int64
 measure_wal_growth(const char *path)
 {
@@ -43,7 +44,7 @@ measure_wal_growth(const char *path)
 	return Max(bytes, 0);
 }
 
-/* Returns what the fullest tablespace for temporary files can spare, times their number, because files take turns. */
+/* Returns the bytes that temporary files may take.  They use their tablespaces in turn, so the fullest one decides. */
 static int64
 measure_room(void)
 {

@@ -4,9 +4,9 @@
  *
  *	ALTER TABLE orders ADD COLUMN urgent boolean DEFAULT false;		-- only the orders in the topic are sent again
  *
- * repair_plan.c decides whether a repair spares rows.  judge.c then counts each row whose key has no record, and passes
- * it on to no further round.  A key whose last record is a delete or has a placeholder is in the topic, so its row is
- * sent.
+ * A row is "spared" if the topic has no record with its key.  repair_plan.c decides whether a repair spares rows.
+ * judge.c then counts each such row, and leaves it out of later rounds.  A key whose last record is a delete or has a
+ * placeholder is in the topic, so its row is sent.
  */
 #include "postgres.h"
 

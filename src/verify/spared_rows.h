@@ -10,7 +10,7 @@
 /* Ends the comparison, and sets c->may_have_new_keys, if the last round shows that a rewrite may have changed keys. */
 extern void tk_check_spared_keys(TkComparison *c);
 
-/* Has a full repair follow such a comparison.  This writes, so the caller must commit before it waits for anything. */
+/* After such a comparison: makes the next repair send all rows.  It writes, so commit before waiting for anything. */
 extern void tk_stop_sparing(const TkComparison *c);
 
 /* Returns the number of keys with this finding, including the spared rows. */

@@ -1,8 +1,10 @@
 /*
  * supplied_leaves.c
- *	  Reads the supplied leaves of a compared table at the relay's source, and names their rows to a repair by key.
+ *	  Reads the leaves that a relay doesn't store at its source, for a comparison, and has their rows sent for a repair.
  *
- * rounds.c says why reads with different snapshots raise no false alarm.
+ * Such a "supplied" leaf is read in ranges, each with its own snapshot (server/relayed/source_scan.h).  rounds.c says
+ * why that raises no false alarm.  A repair names the rows by their keys, and the relay reads them again for the
+ * pipeline.  comparison.h explains "round", "pass", "item", "suspect" and "group".
  */
 #include "postgres.h"
 
@@ -22,7 +24,7 @@
 /* A table's repair has at most one such batch of keys in kafka.relay_wanted. */
 #define BATCH_BYTES ((Size) 1024 * 1024)
 
-/* A row costs about so many times as much by its key as in a range. */
+/* Reading a row by its key costs about this many times as much as reading it in a range. */
 #define KEY_COST 3
 
 /* A guess, for the estimate of the temporary files */
@@ -50,7 +52,7 @@ find_scan(const TkComparison *c, Oid leaf)
 	return NULL;
 }
 
-/* A leaf that comes in a later round may have rows for which no earlier round has noted keys. */
+/* A leaf that is new in a later round has no suspects yet, so it makes that round read all ranges. */
 List *
 tk_set_supplied_apart(TkComparison *c, const List *members)
 {
@@ -76,7 +78,10 @@ tk_set_supplied_apart(TkComparison *c, const List *members)
 	return others;
 }
 
-/* auto_repair tries again after an error, but would give up after a comparison without a verdict. */
+/*
+ * Returns whether the comparison can go on.  For auto_repair a refusal of the scan becomes an error, because
+ * auto_repair tries again after an error, but would give up after a comparison without a verdict.
+ */
 static bool
 may_go_on(TkComparison *c, TkSourceScan *scan)
 {
@@ -102,7 +107,7 @@ check_scans(TkComparison *c)
 	}
 }
 
-/* Returns the keys of one leaf from *item on, and moves *item behind them. */
+/* Returns a batch of one leaf's keys, from *item on, and moves *item past them. */
 static List *
 take_keys(TkItemSort *sort, const TkItem **item)
 {
@@ -147,8 +152,9 @@ read_suspects(TkComparison *c)
 }
 
 /*
- * The estimate is low, so that it refuses nothing that would fit.  Offsets only limit the records, because compaction
- * leaves gaps, and a row filter may leave out all rows that have no record.
+ * Raises an error if the temporary files can't fit.  The estimate is low, so that it refuses nothing that would fit.
+ * The offsets are only an upper limit for the records, because compaction leaves gaps.  With a row filter, only as many
+ * rows are counted as there are records.
  */
 static void
 check_estimate(const TkComparison *c, int64 rows)
@@ -163,8 +169,8 @@ check_estimate(const TkComparison *c, int64 rows)
 }
 
 /*
- * A key is stale after two passes in a row without its row.  An index with a collation may skip rows, so one of these
- * passes does without that index.
+ * Makes one pass over all supplied leaves.  A key is stale after two passes in a row without its row.  An index with a
+ * collation may skip rows, as after an update of glibc, so one of these passes reads by blocks instead.
  */
 static void
 read_all_ranges(TkComparison *c)
