@@ -1,11 +1,15 @@
 -- notes.sql
---	  Keeps what a successor must know of the relay's pipelines, and hands the objects over to that successor.
+--	  Keeps a relay's "notes" at the source, and hands the objects in this schema over to a new relay.
 --
--- The notes (../receiver/notes.sql) are lasting rows of the table "message".  A further table would stop the
--- subscribers of a publication FOR ALL TABLES.
+-- The notes (../receiver/notes.sql) tell a new relay how to continue the pipelines of a lost one.  They are the rows
+-- that stay in the table "message".  They have no table of their own, because a further table would stop the
+-- subscribers of a publication FOR ALL TABLES, which lack it.
 
--- Returns false if the objects belong to another relay.  An outdated note stays while the slot has changes of its time,
--- because a mask holds for these.  A position after the end of the WAL is from before an upgrade or a restore.
+-- Makes "notes" the current notes.  Returns false, and changes nothing, if the objects belong to another relay.
+--
+-- A note that ceases to be current gets the present WAL position as "until", and stays until the slot has passed that
+-- position.  For example, a mask that the user has removed still applies to the older changes in the slot.  An "until"
+-- after the end of the WAL stems from before an upgrade or a restore, so that note is deleted too.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.keep_notes(relay uuid, notes jsonb) RETURNS boolean
 LANGUAGE plpgsql SET enable_nestloop = off SET jit = off AS $$
 BEGIN
@@ -26,7 +30,8 @@ BEGIN
 	RETURN true;
 END $$;
 
--- Gives the objects to another relay.  "confirmed" is null if the slot is lost.
+-- Gives the objects to another relay, and returns the slot's position and the notes that still apply.  "confirmed" is
+-- null if the slot is missing or invalidated.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.adopt(relay uuid, OUT confirmed pg_lsn, OUT notes jsonb)
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -42,8 +47,12 @@ BEGIN
 		SELECT body FROM kafka_relay_NAME.message WHERE ((body ->> 'until')::pg_lsn <= confirmed) IS NOT TRUE));
 END $$;
 
--- Returns for each table the columns that its Relation message has today.  "replaced": since the slot's position a
--- column may have been dropped and another one added, so an equal message can stand for other columns.
+-- Returns for each table's OID the columns that a Relation message of pgoutput would have at present.  A new relay
+-- compares the older messages in the slot with these (../receiver/adoption.sql).
+--
+--   optional   older rows have null in this column, so an older message may lack it
+--   replaced   since the slot's catalog_xmin a column may have been dropped and a later one added.  So a message with
+--              the same names and types may stand for other columns
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_shapes(tables oid[]) RETURNS jsonb LANGUAGE sql STABLE AS $$
 	SELECT jsonb_object_agg(id, (
 		SELECT jsonb_build_object(

@@ -1,8 +1,32 @@
 -- adoption.sql
---	  The steps by which a new relay takes the slot of a lost one.  heirs.sql has those of its pipelines.
+--	  Lets a new relay "adopt" the replication slot that a lost relay has left at the source.
+--
+-- "A lost relay" in ../README has the steps and tells why no change is lost or sent twice.  These words are used here:
+--
+--   notes     JSON objects in which the lost relay has described its pipelines at the source (notes.sql).  During the
+--             adoption they are in kafka.relay_lost_note
+--   heir      a new pipeline that continues the lost pipeline of the same name (heirs.sql)
+--   backlog   the changes in the slot that committed before the new relay read the source's catalog
+--
+-- The new relay creates its copies from the source's present catalog, but the backlog may be older than a migration.
+-- So a change of the backlog is sent only if it fits the present definition of its table.  Otherwise the change is left
+-- out, and the pipelines that lack it get a warning.
+--
+-- kafka.relay.adoption is NULL unless an adoption is under way.  It has these keys, whose positions are the source's:
+--
+--   confirmed   the slot's position, where the backlog begins
+--   described   the position at which the catalog was read, where the backlog ends
+--   trusted     up to here, a position of the lost relay means the same WAL on the present source
+--   streams     the subscription has been enabled
+--   running     an heir has found that the "lost" relay still runs (../../worker/heir.c)
 
--- Returns up to where the source's present history is the one in which the lost relay has counted its positions.
--- "timelines" is the source's history file: each line has an ancestor's timeline, a tab, and the position of its end.
+-- Returns the position up to which the source has the same WAL as the server that the lost relay followed.
+--
+-- "history" is the source's system identifier and timeline, joined by a dot, and the notes have the lost relay's.  If
+-- these are equal, the result is "wal_end".  After a failover it is the position at which the lost relay's timeline
+-- ended.  It is 0/0 if the system identifier differs, or if that timeline is no ancestor of the present one.
+--
+-- "timelines" is the timeline history file.  Each line has an ancestor's timeline, a tab, and the position of its end.
 CREATE FUNCTION kafka.relay_find_trusted(history text, timelines text, wal_end pg_lsn) RETURNS pg_lsn
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT least(wal_end, min(CASE WHEN split_part(lost, '.', 1) <> split_part(history, '.', 1) THEN '0/0'
@@ -12,31 +36,42 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_find_trusted(text, text, pg_lsn) IS 'internal: where a failover has left a history';
 
--- Nothing speaks against the topics, so a stored table is supplied until its copy is filled, as after a change of the
--- option "store".  No column was replaced if the oldest note on a copy already has today's last one.
+-- Prepares the new, empty copies for the backlog.  "shapes" is the result of list_shapes() in ../at_source/notes.sql.
+--
+-- The topics are still valid, so filling a copy must cause neither a snapshot nor a warning.  Pipelines read rows from
+-- the source until the copy is filled, as they do when the option "store" begins to include a table.
 CREATE FUNCTION kafka.relay_adopt_copies(shapes jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	copy regclass;
 BEGIN
+	-- "old_rows" marks a copy to which the user had given REPLICA IDENTITY FULL.  "auto" must store such a table.
 	PERFORM kafka.relay_set_mode(array_agg("table"), stores, CASE WHEN stores THEN 'filling' ELSE 'unstored' END)
 	FROM (
 		SELECT "table", is_stored OR (is_automatic AND source_oid IN (
 			SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE is_current AND note ? 'old_rows')) IS TRUE
 		FROM kafka.relay_table) wanted ("table", stores)
 	GROUP BY stores;
+
+	-- Keep the present columns for kafka.relay_fits_backlog(), and mark the tables that the notes don't mention.
 	UPDATE kafka.relay_table SET adopted_shape = shapes -> source_oid::text, is_empty = false, has_unseen_rows = true;
 	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"new": true}'
 	WHERE source_oid NOT IN (SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE note ->> 'is' = 'copy');
+
+	-- An added column gets a new attnum.  So no column was replaced if the highest attnum is that of the oldest note.
 	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"replaced": false}'
 	WHERE adopted_shape -> 'replaced' = 'true' AND (source_oid, (description -> 'last_column')::integer) IN (
 		SELECT (note ->> 'oid')::oid, min((note -> 'last_column')::integer) FROM kafka.relay_lost_note GROUP BY 1);
+
+	-- Restore the REPLICA IDENTITY FULL that the user had set on the lost relay.
 	FOR copy IN
 		SELECT DISTINCT "table" FROM kafka.relay_table JOIN kafka.relay_lost_note ON source_oid = (note ->> 'oid')::oid
 		WHERE is_stored AND is_current AND note ? 'old_rows'
 	LOOP
 		EXECUTE format('ALTER TABLE %s REPLICA IDENTITY FULL', copy);
 	END LOOP;
+
+	-- A new copy would get a snapshot when it is filled.  Make its doubt a "refill", which pipelines don't notice.
 	UPDATE kafka.relay_table
 	SET filled = true, doubt = 'the relay has replaced a lost one', doubt_kind = 'refill', had_wrong_rows = false,
 		trusted_membership = (description ->> 'membership')::oid
@@ -44,8 +79,13 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_adopt_copies(jsonb) IS 'internal: prepares new copies for an adopted slot';
 
--- The copies have the descriptions of the position "described", and the stream begins at "confirmed".  Only a relay
--- with "confirm": "kafka" notes each pipeline before that sends.  Otherwise the first new one is an heir.
+-- Begins an adoption: stores the lost relay's notes, lists the pipelines for which the stream must wait, and prepares
+-- the copies.  create_relay() calls this after it has created the copies (../attach.c).  The header explains
+-- "confirmed" and "described", which are equal if the slot was missing and has been created again.
+--
+-- With "confirm": "kafka" a relay writes a note on each pipeline before that pipeline sends.  With "confirm": "disk" a
+-- pipeline may have sent records without being in the notes.  So if the notes then name no pipeline, kafka.relay_heir
+-- gets a row without a name, and the first new pipeline becomes the heir.
 CREATE FUNCTION kafka.relay_adopt(notes jsonb, shapes jsonb, confirmed pg_lsn, described pg_lsn, history text,
 	timelines text)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -79,7 +119,9 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) IS 'internal: begins an adoption';
 
--- Until the stream begins, an heir may be dropped and created again.
+-- Returns whether the stream must wait for this heir.  That is so until the heir has stored how far the lost pipeline
+-- had sent.  Before the stream begins, the user may drop an heir and create it again, so the stream also waits for a
+-- dropped one.
 CREATE FUNCTION kafka.relay_awaits(heir kafka.relay_heir) RETURNS boolean
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT EXISTS (SELECT FROM kafka.relay WHERE NOT adoption ? 'streams')
@@ -87,8 +129,11 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_awaits(kafka.relay_heir) IS 'internal: whether the stream waits for a pipeline';
 
--- Starts the stream when all heirs have their positions, and ends the adoption when the stream has reached the copies'
--- descriptions.  "reason" says what the stream waits for.
+-- Takes the next step of an adoption.  The supervisor calls this repeatedly, with the source's position up to which the
+-- relay has applied the stream.
+--
+-- While an heir is awaited, the function only returns a reason and a hint for the view kafka.relays.  Then it enables
+-- the subscription.  When the backlog has been applied, it ends the adoption and deletes the lost relay's notes.
 CREATE FUNCTION kafka.relay_tend_adoption(applied pg_lsn, OUT reason text, OUT hint text)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -114,8 +159,15 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_tend_adoption(pg_lsn) IS 'internal: takes the next step of an adoption';
 
--- Can the changes after this Relation message be read by today's description, without revealing a hidden column?
--- The message may lack the last columns if older rows have null there.  The tap finds the values that are too long.
+-- Returns whether the backlog's changes after this Relation message can be read by the table's present definition.
+--
+-- The message must have the present replica identity, and the present names and types of columns in the same order.  It
+-- may lack the last columns if older rows have null there, as after ADD COLUMN without a default.  ../tap/backlog.c
+-- checks the values themselves, for example whether a string is too long for its column.
+--
+-- If a column may have been dropped and another one added ("replaced"), an equal message can stand for other columns.
+-- A value that had a mask could then be sent without it.  So such a table fits only if neither a new pipeline nor a
+-- lost one hides any of its columns.
 CREATE FUNCTION kafka.relay_fits_backlog(relation jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -138,9 +190,16 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_fits_backlog(jsonb) IS 'internal: whether old changes fit today''s description';
 
--- A change of the transaction that commits at "commit_lsn" is left out.  Warns the heirs that lack this transaction,
--- and returns from where on a further heir would lack one.  A dropped table may have had a successor or a parent.
--- "lacks_values" marks an UPDATE without its TOASTed values, which a lost pipeline may have sent and still wanted.
+-- Warns the heirs that a change of the backlog is left out.  "relation" is the table's Relation message, and the
+-- change's transaction commits at "commit_lsn".  An heir gets the warning "skipped" unless the lost pipeline has sent
+-- that transaction.  Returns the position from which a left-out change would concern a further heir, so that the caller
+-- can save the calls until then.
+--
+-- A table that the source has dropped has no copy.  The warning then goes to the tables whose topics may have got its
+-- rows: a new table of the same name, each parent table whose columns it had, and the table as which it was sent.
+--
+-- "lacks_values" in "relation" marks an UPDATE without its unchanged TOASTed values.  If the lost pipeline has sent
+-- that UPDATE, it may still have been waiting for these values, so its heir gets the warning "value_missing".
 CREATE FUNCTION kafka.relay_warn_of_backlog(relation jsonb, commit_lsn pg_lsn) RETURNS pg_lsn
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -167,8 +226,12 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_warn_of_backlog(jsonb, pg_lsn) IS 'internal: warns of old changes that are left out';
 
--- An heir sends no snapshot of an outbox.  So a table that is newer than the notes must have been empty when the source
--- first described it, as a new partition usually is.
+-- Warns if an outbox may lack events, because a table has joined it with rows while the relay was lost.  The apply
+-- worker calls this for the backlog's messages from the source's event triggers.
+--
+-- An heir sends no snapshot of an outbox, because that would repeat events.  So all rows of a table that the notes
+-- don't mention must be in the backlog.  They are if the table's first description shows it as empty and published,
+-- which is usual for a new partition.
 CREATE FUNCTION kafka.relay_judge_new_tables(message jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -1,7 +1,22 @@
 -- heirs.sql
---	  Lets a new pipeline continue the one of its name on a lost relay.  ../README has the steps in their order.
+--	  Lets a new pipeline, the "heir", continue the pipeline of the same name on a lost relay.
+--
+-- The heir knows the lost pipeline only by its progress record in Kafka, and by the "notes" that the lost relay has
+-- kept at the source (notes.sql; "A note" in the README lists their fields).  "A lost relay" in ../README has all steps
+-- of an adoption.  Three of them are in this file:
+--
+--   kafka.relay_begin_heir()    in create_pipeline(): takes over the progress topic, transactional ids and masks
+--   kafka.relay_check_heir()    in the worker: holds the heir back if it differs, or if the source may be a clone
+--   kafka.relay_finish_heir()   after the fence: stores the position, the warnings and the unfinished snapshots
+--
+-- Unless the user accepts a difference, an heir reveals no value that the notes show as hidden.  Where a topic may lack
+-- changes, the table gets a warning.
+--
+-- A "root" is the table under whose name a pipeline sends a copy's rows, such as the parent of a partition.  "lost" is
+-- a note of the lost pipeline, and "own" is the note that the heir would write in its place.
 
--- Returns the lost pipeline's notes of one kind.  Those that aren't current have held for some of the slot's changes.
+-- Returns the lost pipeline's notes of one kind.  "id" is the table's OID at the source.  A note that isn't current has
+-- been replaced or withdrawn, but it still applies to some older changes in the slot.
 CREATE FUNCTION kafka.relay_list_lost(pipeline name, kind text, OUT note jsonb, OUT id oid, OUT is_current boolean)
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT note, (note ->> 'oid')::oid, is_current FROM kafka.relay_lost_note
@@ -9,7 +24,9 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 $$;
 COMMENT ON FUNCTION kafka.relay_list_lost(name, text) IS 'internal: the notes on a lost pipeline';
 
--- Pairs each sent table with the notes on the tables that it continues: by its name, or by the rows that it sends.
+-- Pairs each table that the heir sends with the lost pipeline's notes on the tables that it continues.  A table
+-- continues another if it has the same name, or if it sends the rows of a copy that was sent as the other.  So a
+-- renamed table is paired too, and one table may have several notes.
 CREATE FUNCTION kafka.relay_pair_tables(p kafka.pipeline, OUT root regclass, OUT own jsonb, OUT lost jsonb,
 	OUT is_current boolean)
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog,
@@ -26,7 +43,8 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog,
 $$;
 COMMENT ON FUNCTION kafka.relay_pair_tables(kafka.pipeline) IS 'internal: the lost tables that sent tables continue';
 
--- A mask with a higher rank shows more.
+-- Returns a number that is higher the more a mask reveals.  The order is omit, replace, hash, truncate by its length,
+-- and no mask.
 CREATE FUNCTION kafka.relay_rank_mask(mask jsonb) RETURNS numeric
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT CASE WHEN mask ? 'omit' THEN -3 WHEN mask ? 'replace' THEN -2 WHEN mask ? 'hash' THEN -1
@@ -34,7 +52,9 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_rank_mask(jsonb) IS 'internal: how much a mask shows';
 
--- Returns the masks that tables need in order to show no more than the lost pipeline did.
+-- Returns for each table the masks that the heir must add, so that it reveals no more than the lost pipeline did.  A
+-- column is found by its name, or within the same table by its attnum, because it may have been renamed.  If the notes
+-- have several masks for a column, the strictest one counts.
 CREATE FUNCTION kafka.relay_list_lost_masks(p kafka.pipeline, OUT root regclass, OUT masks jsonb) RETURNS SETOF record
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	SELECT root, jsonb_object_agg(c.name, h.mask ORDER BY kafka.relay_rank_mask(h.mask) DESC)
@@ -50,7 +70,8 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_lost_masks(kafka.pipeline) IS
 'internal: the masks that only the lost pipeline had';
 
--- A mask that set_table() refuses remains a difference, for which the pipeline waits.
+-- Adds the lost pipeline's masks to the heir's tables, with the warning "kept_hidden".  If set_table() refuses a mask,
+-- create_pipeline() still succeeds.  kafka.relay_check_heir() then finds the missing mask, and holds the pipeline back.
 CREATE FUNCTION kafka.relay_inherit_masks(p kafka.pipeline) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET client_min_messages = warning AS $$
 DECLARE
@@ -73,7 +94,9 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_inherit_masks(kafka.pipeline) IS 'internal: hides what the lost pipeline has hidden';
 
--- "lost" and "own" have digests.  An option that the lost pipeline's notes could not have recorded is no difference.
+-- Returns a phrase such as 'had another option "format"' for each option that differs.  "lost" and "own" are results of
+-- kafka.relay_digest_options().  "recorded" is the edition of the lost relay's list of options (notes.sql).  An option
+-- of a later edition is skipped, because the notes can't tell whether the lost pipeline had it.
 CREATE FUNCTION kafka.relay_compare_options(lost jsonb, own jsonb, recorded integer) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT format('had %s option "%s"',
@@ -82,8 +105,11 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_compare_options(jsonb, jsonb, integer) IS 'internal: names the options that differ';
 
--- Names the options that table_rules may have added to those of the lost pipeline's table.  Without rules only the
--- user can have added them, on purpose.  "lost" and "own" are notes on the table.
+-- Returns a phrase for each filter, mask or similar option that a table has in the heir, but didn't have in the lost
+-- pipeline.  "lost" and "own" are notes on the table.
+--
+-- Only a pipeline with table_rules is checked in this way, because a rule may add such an option without the user
+-- noticing.  Without rules the user has added the option on purpose.
 CREATE FUNCTION kafka.relay_compare_ruled(p kafka.pipeline, root regclass, lost jsonb, own jsonb) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT format('had no option "%s"', option) FROM unnest('{where, columns}'::text[]) option
@@ -104,8 +130,16 @@ $$;
 COMMENT ON FUNCTION kafka.relay_compare_ruled(kafka.pipeline, regclass, jsonb, jsonb) IS
 'internal: names the options that table_rules has added';
 
--- Returns in what a pipeline differs from the lost one, so that it might reveal rows, lose changes or write other
--- records.
+-- Returns the differences by which the heir might reveal rows, lose changes or write other records than the lost
+-- pipeline.  Each is a phrase that continues "the lost pipeline ...".  The branches of the query compare, in this
+-- order:
+--
+--   * the pipeline's options
+--   * transactional_id_prefix and progress_topic, if the user has set them
+--   * the key for hashes, if the lost pipeline has hashed a column
+--   * the masks
+--   * each table's filter, list of columns, other options and topic
+--   * which tables are sent
 CREATE FUNCTION kafka.relay_list_differences(p kafka.pipeline) RETURNS SETOF text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 	WITH noted (former, edition) AS (
@@ -146,8 +180,13 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_differences(kafka.pipeline) IS
 'internal: how a pipeline differs from the lost one';
 
--- Says why a pipeline must not fence the lost one unasked.  "reason" is null if it may.  sent: the source's position in
--- the progress record, 0/0 if there is none, or null if the record has not been read yet.
+-- Returns why the heir must wait for the user before it fences the lost pipeline.  "reason" is null if it may go on.
+-- "sent" is the source's position in the progress record.  It is 0/0 if there is none, and null if the record has not
+-- been read yet.
+--
+-- A clone of the source has the original's notes, although their relay isn't lost.  An heir on the clone would stop the
+-- original's pipeline and write into its topics.  Each of the five causes below may be a sign of that.  "reason" lists
+-- all that apply, and "hint" has the remedy for the first.  forget_lost_pipeline() overrides them ("is_accepted").
 CREATE FUNCTION kafka.relay_check_heir(p kafka.pipeline, sent pg_lsn, OUT reason text, OUT hint text)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -202,8 +241,11 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline, pg_lsn) IS 'internal: why a pipeline waits for the user';
 
--- Runs in the transaction of create_pipeline().  Returns whether the new pipeline continues a lost one.  It gets the
--- lost pipeline's transactional ids, so that each of the two can fence the other.
+-- Makes a new pipeline an heir if the adoption waits for its name, and returns whether it has done so.  This runs in
+-- the transaction of create_pipeline().  Another name is refused while a lost pipeline has not been created again.
+--
+-- The heir gets the lost pipeline's masks, progress topic and transactional ids.  With the same ids, each of the two
+-- pipelines can fence the other.
 CREATE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -236,6 +278,8 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_begin_heir(integer) IS 'internal: lets a new pipeline continue a lost one';
 
+-- Restores what the lost pipeline had stored about its topics, from the notes of kafka.relay_note_topics().  These rows
+-- replace the heir's own rows for the same topics.
 CREATE FUNCTION kafka.relay_inherit_topics(id integer) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -253,8 +297,16 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_inherit_topics(integer) IS 'internal: gives a pipeline the lost one''s rows on topics';
 
--- Returns what a pipeline owes for each copy that it sends.  "note" is null unless the lost pipeline has sent the copy.
--- A new file is no migration if it has the old values, and if the slot has each TRUNCATE.
+-- Returns a row for each copy that the heir sends, with the work that the lost pipeline has left for it:
+--
+--   note           the current note on the copy; null unless the lost pipeline has sent the copy
+--   is_leaf        the table is logged and not partitioned, so it can have a snapshot
+--   owes_rows      its snapshot was unfinished, or it has no note and the heir has "snapshot": "initial"
+--   has_migrated   the table has changed since the note (kafka.relay_digest_shape()), or the enum or composite type of
+--                  a column has lost or changed a label or attribute
+--
+-- A new relfilenode alone is no migration if the catalog proves that the values are the same, as after VACUUM FULL.
+-- The table's publication must be unchanged too, because only then the slot is sure to have each TRUNCATE.
 CREATE FUNCTION kafka.relay_list_debts(p kafka.pipeline, OUT copy regclass, OUT root regclass, OUT note jsonb,
 	OUT is_outbox boolean, OUT is_leaf boolean, OUT owes_rows boolean, OUT has_migrated boolean)
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -276,9 +328,18 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 $$;
 COMMENT ON FUNCTION kafka.relay_list_debts(kafka.pipeline) IS 'internal: the work that a lost pipeline has left';
 
--- Returns the warnings with which a pipeline begins, the gravest cause of each kind first.  gap: why changes of all
--- tables may be missing, or null.  The last branch finds the partitions that are gone, and the tables that were
--- replaced.  repair: how far auto_repair had come, for a warning that has no new cause.
+-- Returns the warnings with which an heir begins, one for each table and kind.  "gap" says why all tables may lack
+-- changes, or is null.  If a warning has several causes, "why" tells the one with the lowest rank:
+--
+--   1   the gap
+--   2   the lost pipeline had this warning
+--   3   a snapshot is unfinished; the table has another topic; or its topic has records although it wasn't sent
+--   4   the copy was in doubt, so the lost relay had yet to compare it with the source
+--   5   the lost relay had yet to fetch rows from the source, for example for their TOASTed values
+--   6   the table was migrated or published anew; or, in the last branch, it was replaced or has lost a partition
+--
+-- "members" lists the copies that the warning concerns, and is empty if it concerns the whole table.  "repair" tells
+-- how far auto_repair had come on the lost relay.  It is null if the warning has any cause but that of rank 2.
 CREATE FUNCTION kafka.relay_list_heirs_warnings(p kafka.pipeline, gap text, OUT root regclass, OUT kind text,
 	OUT why text, OUT members regclass[], OUT repair jsonb)
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -326,8 +387,11 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 $$;
 COMMENT ON FUNCTION kafka.relay_list_heirs_warnings(kafka.pipeline, text) IS 'internal: the warnings of an heir';
 
--- The worker calls this when it has fenced the lost pipeline.  sent: the source's position in the progress record, or
--- 0/0.  shift: lifts the pipeline's positions above those of the lost one.
+-- Gives an heir its warnings, snapshots and position, after which the stream need not wait for it.  The worker calls
+-- this when it has fenced the lost pipeline, whose progress record is then final.
+--
+-- "sent" is the source's position in that record, or 0/0.  Records carry WAL positions of the relay, and those of a new
+-- relay may be lower.  The pipeline therefore adds "shift" to them, so that consumers never see them go back.
 CREATE FUNCTION kafka.relay_finish_heir(id integer, sent pg_lsn, shift bigint) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 DECLARE
@@ -341,11 +405,12 @@ DECLARE
 			THEN 'the slot of its lost relay no longer has transactions that Kafka may lack' END;
 	w record;
 BEGIN
-	-- Calls such as set_table() have only restored the lost pipeline's definition.
+	-- If the heir equals the lost pipeline, calls such as set_table() have only restored the former definition.
 	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind = 'redefined'
 		AND NOT EXISTS (SELECT FROM kafka.relay_list_differences(p));
 
-	-- A warning that has outlasted its repair causes no further one, and that of a rewrite sends no old rows.
+	-- An inherited warning keeps the state of its repair, so that auto_repair doesn't repeat a finished one.  The
+	-- member 0 marks a warning whose only cause is a rewrite (../rewrites.c).
 	FOR w IN SELECT * FROM kafka.relay_list_heirs_warnings(p, gap) LOOP
 		PERFORM kafka.relay_warn(id, w.root, w.kind, w.why, w.members);
 		UPDATE kafka.warning
@@ -354,16 +419,24 @@ BEGIN
 				'the repair on the lost relay has left this warning' WHERE w.repair ? 'tried_with')
 		WHERE pipeline_id = id AND "table" = w.root AND kind = w.kind AND w.repair IS NOT NULL;
 	END LOOP;
+
+	-- Only unfinished snapshots begin again, and none of an outbox, which would repeat events.
 	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox)
 	FROM kafka.relay_list_debts(p) WHERE is_leaf;
 	UPDATE kafka.snapshot SET cancelled = true
 	WHERE pipeline_id = id
 		AND "table" IN (SELECT copy FROM kafka.relay_list_debts(p) WHERE note ? 'cancelled' AND NOT owes_rows);
+
+	-- The comparisons of topics with the source that were pending must still be made.
 	INSERT INTO kafka.relay_comparison (pipeline_id, "table", attempts, trust)
 	SELECT id, copy, 0, (note -> 'compared')::integer FROM kafka.relay_list_debts(p) WHERE note ? 'compared';
+
+	-- Don't tell consumers again of the end of a snapshot that the lost pipeline has finished.
 	INSERT INTO kafka.snapshot_end
 	SELECT id, root FROM kafka.relay_list_debts(p) WHERE p.options @> '{"snapshot_metadata": true}'
 	GROUP BY root HAVING NOT bool_or(owes_rows);
+
+	-- Decoding skips the source's transactions before sent_lsn.  It must skip none that Kafka may lack.
 	UPDATE kafka.relay_heir
 	SET sent_lsn = least(sent, (adoption ->> 'trusted')::pg_lsn, (adoption ->> 'described')::pg_lsn), lsn_shift = shift
 	WHERE pipeline_id = id;

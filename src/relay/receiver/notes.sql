@@ -1,9 +1,13 @@
 -- notes.sql
---	  Makes the notes from which a new relay continues this one's pipelines.  The README lists their fields.
+--	  Makes the "notes": JSON objects that tell a new relay how to continue this relay's pipelines if this one is lost.
 --
--- Each role at the source can read the notes.  So they have no value of a row, and of a filter only a digest.
+-- The supervisor stores the notes at the source (../handover.c), where they outlast the relay's disk.  adoption.sql and
+-- heirs.sql read them on the new relay, the "successor".  "A note" in the README lists their fields.
+--
+-- Every role at the source can read the notes.  So they contain no value of any row, and only a digest of each filter.
 
--- Returns each copy with the table under whose name a pipeline sends its rows.  "root" is null if there is none.
+-- Returns each copy with its "root", the table under whose name the pipeline sends the copy's rows.  That is the copy
+-- itself, or the nearest sent ancestor that includes it.  "root" is null if the pipeline doesn't send these rows.
 CREATE FUNCTION kafka.relay_list_roots(id integer, OUT copy regclass, OUT root regclass) RETURNS SETOF record
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH RECURSIVE sent AS MATERIALIZED (
@@ -20,7 +24,10 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_roots(integer) IS 'internal: as which table a pipeline sends each copy';
 
 -- Lists the options of pipelines and tables that choose rows or shape records, so that a successor must have them too.
--- "edition" is that of the first notes that record the option.  managed/relay_successor_options.pl has all others.
+--
+-- The list grows in editions, and the notes say which edition has written them.  So a successor can tell an option that
+-- was not set from one that an older relay did not record.  test/t/managed/relay_successor_options.pl lists the options
+-- that are left out on purpose.
 CREATE FUNCTION kafka.relay_list_shared_options(OUT name text, OUT edition integer) RETURNS SETOF record
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT unnest('{
@@ -35,6 +42,7 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_list_shared_options() IS 'internal: the options that a successor must have too';
 
+-- Returns an object with the MD5 of each value, for those of the options that a successor must have too.
 CREATE FUNCTION kafka.relay_digest_options(options jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_object_agg(key, md5(value)), '{}') FROM jsonb_each_text(options)
@@ -42,8 +50,9 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_digest_options(jsonb) IS 'internal: a digest of each option that a successor shares';
 
--- Each role at the source can read the notes.  So this digest has only 16 bits: enough to notice another key, and too
--- few to confirm a guess.
+-- Returns a digest of the mask_key in the user mapping of the pipeline's owner, or else in that of PUBLIC.  Every role
+-- at the source can read the notes.  So the digest has only 16 bits, which is enough to notice another key, and too few
+-- to confirm a guess.
 CREATE FUNCTION kafka.relay_digest_mask_key(p kafka.pipeline) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT left(md5(option_value), 4) FROM pg_user_mappings, pg_options_to_table(umoptions)
@@ -52,6 +61,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_digest_mask_key(kafka.pipeline) IS 'internal: a short digest of the key for hashes';
 
+-- Returns a note of the kind "table" for each table that a pipeline sends, with its topic, filter, options and masks.
+-- A column that records leave out has the mask "omit", unless the cause is an outbox or a missing type.
 CREATE FUNCTION kafka.relay_note_tables(p kafka.pipeline) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH hidden AS (
@@ -72,8 +83,11 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_note_tables(kafka.pipeline) IS 'internal: the notes on what a pipeline hides';
 
--- Returns a digest that changes with each migration after which a topic may differ from its table.  A column after
--- "last_column" counts only if older rows have a value for it.
+-- Returns a digest of a table's description "d", which changes with each migration after which a topic may differ from
+-- its table.  It covers the relfilenode, the keys, the parents and the columns.
+--
+-- A column whose attnum is above "last_column" counts only if older rows have a value for it.  So ADD COLUMN c integer
+-- keeps the digest, but ADD COLUMN c integer DEFAULT 1 changes it.
 CREATE FUNCTION kafka.relay_digest_shape(d jsonb, last_column jsonb) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT md5(concat(d -> 'file', d -> 'primary_key', d -> 'identity_index', d -> 'parents', ARRAY(
@@ -82,7 +96,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_digest_shape(jsonb, jsonb) IS 'internal: the digest that shows a migration';
 
--- Snapshots end in the order of their numbers, although Kafka may get all rows of a supplied table much earlier.
+-- Lists the tables whose snapshot was read from the source (supply.sql) and is completely in Kafka.  kafka.snapshot may
+-- show such a snapshot as unfinished for much longer, because a pipeline ends its snapshots in the order of their
+-- numbers.
 CREATE FUNCTION kafka.relay_list_supplied(id integer) RETURNS SETOF regclass
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT "table" FROM kafka.relay_supply
@@ -91,7 +107,10 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_list_supplied(integer) IS 'internal: the supplied snapshots that Kafka has whole';
 
--- Lists the copies with wanted keys that a successor might not find in the slot.
+-- Lists the copies that have a request in kafka.relay_wanted which would be lost with this relay.  A request has the
+-- keys of rows that a pipeline wants from the source.  A successor repeats it only by decoding the change that has
+-- caused it.  So a request is safe only if it stems from a change, and the slot still keeps that change
+-- (../handover.c).
 CREATE FUNCTION kafka.relay_list_passed_wanted(id integer) RETURNS SETOF regclass
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT DISTINCT "table" FROM kafka.relay_wanted, kafka.relay
@@ -101,7 +120,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_list_passed_wanted(integer) IS 'internal: the wanted rows that a loss would cost';
 
--- Returns the parts of a description that kafka.relay_keeps_values() needs of the earlier one, but no value.
+-- Returns the parts of a description by which a successor can tell VACUUM FULL from a rewrite that has changed values.
+-- The successor passes them to kafka.relay_keeps_values() as the earlier description.  A column's "missing" value is
+-- replaced by true, because notes contain no values.
 CREATE FUNCTION kafka.relay_note_file(d jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT jsonb_build_object('file', d -> 'file', 'toast', d -> 'toast', 'last_column', d -> 'last_column',
@@ -112,6 +133,12 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_note_file(jsonb) IS 'internal: what tells a VACUUM FULL from a rewrite';
 
+-- Returns a note of the kind "copy" for each copy, whether or not the pipeline sends it.  The note has a digest of the
+-- table's definition, and the work that a successor would have to finish: snapshots, comparisons, wanted rows and
+-- warnings.
+--
+-- A snapshot is "unfinished" if the initial one has yet to begin, if one has begun and Kafka lacks some of its rows, or
+-- if one has been requested.  "doubted" leaves out verifications and refills, which are no sign that a topic is wrong.
 CREATE FUNCTION kafka.relay_note_copies(p kafka.pipeline) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'copy', 'oid', t.source_oid::bigint, 'name', copy::text,
@@ -149,7 +176,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_note_copies(kafka.pipeline) IS 'internal: the notes on what a pipeline still owes';
 
--- These rows belong to topics, and so hold on each relay.  Only the OIDs below 10000 are the same there.
+-- Returns a note of the kind "row" for each row that the extension's catalog has about the pipeline's topics.  These
+-- rows describe what is in Kafka, so they are valid on any relay, except for OIDs and WAL positions.  Only the OIDs
+-- below 10000, those of built-in types, are the same on another server.
 CREATE FUNCTION kafka.relay_note_topics(id integer) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT jsonb_build_object('is', 'row', 'of', name, 'row', stored - '{pipeline_id, table, lsn}'::text[]) FROM (
@@ -163,7 +192,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_note_topics(integer) IS 'internal: the notes on the topics of a pipeline';
 
--- A pipeline that waits for a connector's offset has sent nothing.
+-- Returns all notes of this relay.  A pipeline that has sent nothing gets none, because a successor has nothing to
+-- continue.  That is one which has never started, or which still waits for the offset of a Debezium connector.
 CREATE FUNCTION kafka.relay_list_notes() RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 	SELECT jsonb_build_object('is', 'relay', 'history', heartbeat -> 'proven', 'confirm', confirm, 'store', store)
@@ -187,7 +217,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 $$;
 COMMENT ON FUNCTION kafka.relay_list_notes() IS 'internal: what a successor must know of the pipelines';
 
--- Returns a text that changes whenever the notes may change, at a fraction of their cost.
+-- Returns a digest that changes whenever the notes may have changed.  It costs a fraction of kafka.relay_list_notes(),
+-- so the supervisor makes the notes only when this digest differs.  The sum over xmin shows inserted, updated and
+-- deleted rows in the tables from which the notes are made.
 CREATE FUNCTION kafka.relay_stamp_notes() RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN

@@ -1,9 +1,14 @@
 -- upgrade.sql
---	  What a relay remembers while its source is released, and what it concludes afterwards.  ../upgrade.c calls this.
+--	  Lets a relay go on after an upgrade of its source, without sending the tables again.
 --
--- An upgrade may change each OID, file and column number at the source.  So only names count here.
+-- release_source() "releases" the source: it ends the stream and drops the slot.  After the upgrade, resync_relay()
+-- creates a new slot.  With its argument "unchanged" the user vouches that nobody has written to the tables in between.
+-- ../upgrade.c calls these functions, and "An upgrade of the source" in ../README has the steps.
+--
+-- An upgrade may change every OID, relfilenode and attnum at the source.  So tables and columns are matched by name.
 
--- Returns a digest of all that decides the form of a table's records, and which of its changes the stream has.
+-- Returns a digest of the parts of a description that decide the form of the table's records, and which of its changes
+-- are published.  It covers the columns, keys, replica identity and parents, but no OID or attnum of the source.
 CREATE FUNCTION kafka.relay_digest_by_names(d jsonb) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT md5(ROW(d -> 'primary_key', d -> 'identity', d -> 'identity_index', d -> 'inserts_only', d ? 'membership',
@@ -13,8 +18,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_digest_by_names(jsonb) IS 'internal: the digest of a table that an upgrade keeps';
 
--- Runs when the stream has ended.  A copy that is in doubt gets no digest, so nobody can vouch for it.  Without the
--- time of the last heartbeat, kafka.relays shows no lag.
+-- Stores in kafka.relay.released the position at which the stream has ended, and a digest of each table.  A copy that
+-- may differ from its table ("doubt") gets no digest, so the user can't vouch for it later.  The time of the last
+-- heartbeat is removed, so that kafka.relays shows no growing lag.
 CREATE FUNCTION kafka.relay_release(subscription oid) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay SET heartbeat = heartbeat - 'at', released = jsonb_build_object('is', 'released',
@@ -24,9 +30,12 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_release(oid) IS 'internal: stores that the source is released';
 
--- Returns the current notes of a lost relay that had released its source, as if that relay had seen the present
--- catalog.  So the notes show no migration: the tables that have changed keep their doubts instead.  The number of a
--- hidden column counts only if the table lacks that name, because the column may have been renamed.
+-- Translates the notes (notes.sql) of a lost relay that had released its source, so that they have the OIDs and digests
+-- of the present catalog.  Outdated notes and those on types are left out.
+--
+-- The heirs (heirs.sql) can therefore find no migration in these notes.  kafka.relay_trust_copies() covers that case,
+-- because it trusts no table that has changed.  A hidden column loses its former attnum if the table still has a column
+-- of that name.  Otherwise the attnum stays, because it may find the column after a rename.
 CREATE FUNCTION kafka.relay_renumber_notes(notes jsonb) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 	WITH lost AS (
@@ -46,10 +55,13 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 $$;
 COMMENT ON FUNCTION kafka.relay_renumber_notes(jsonb) IS 'internal: the notes of a released relay, with today''s OIDs';
 
--- The new slot has put all copies in doubt.  For each table that has its former digest, this function leaves only a
--- comparison that sends nothing if it finds nothing.  "lost" keeps auto_repair from deleting the keys of rows that a
--- restore has left out, but would give an outbox a warning in any case.  A copy that gets only inserts may differ from
--- its table at any time, so it isn't compared.
+-- Acts on the user's word that the source is unchanged.  The new slot has put all copies in doubt, as if changes had
+-- been lost.  For each table that has its former digest, this function leaves only a comparison, which sends nothing if
+-- it finds no difference.  A stored copy that gets only inserts isn't compared at all, because it may differ from its
+-- table at any time.
+--
+-- The flag "lost" keeps auto_repair from deleting the keys of rows that a restore has left out.  It is not set for an
+-- outbox, which would get a warning from it whatever the comparison finds.
 CREATE FUNCTION kafka.relay_trust_copies(digests jsonb) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	UPDATE kafka.relay_table
@@ -65,8 +77,12 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_trust_copies(jsonb) IS 'internal: turns the doubts of a new slot into comparisons';
 
--- Runs in the transaction that lets the stream begin at the new slot.  The progress records of heirs have positions
--- from before the upgrade.  None of these is too early, and one after the release shows that the source is a clone.
+-- Ends the release, in the transaction that lets the stream begin at the new slot.  If an adoption is under way, the
+-- lost relay's notes get the OIDs of the upgraded source.
+--
+-- The progress records that heirs will read have positions from before the upgrade, which can't be compared with the
+-- new slot's.  So with "is_unchanged" the adoption's limits (adoption.sql) are replaced.  No position counts as too
+-- early for the slot, and one after the release shows that the source is a clone.
 CREATE FUNCTION kafka.relay_end_release(is_unchanged boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
