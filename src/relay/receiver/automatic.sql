@@ -1,28 +1,38 @@
 -- automatic.sql
---	  The value "auto" of the option "store": stores the tables that have no ranges, while they are small.
+--	  Implements "store": "auto", which stores the tables that have no ranges, as long as they are small.
 --
--- ../supply/automatic.c asks the source, and storing.sql changes the modes.  kafka.relay_table has these facts:
+-- A table "has ranges" if the relay can read it in short pieces, in the order of a unique index on NOT NULL columns
+-- ("Ranges" in ../README).  Only then can the source supply its snapshots and TOASTed values, so any other table needs
+-- a copy with rows.
 --
---	 is_automatic	"auto" decides the table's mode, because no pattern names the table
---	 source_bytes	its size at the source, or 0 if that doesn't matter.  Each description sets this to NULL, and the
---					table's doubts then wait until the source has told its size and "has_ranges"
---	 is_too_large	it has exceeded the limit.  Only another value of the option clears this, so no table flaps
+-- ../supply/automatic.c asks the source about the tables, and storing.sql changes their modes.  kafka.relay_table has
+-- these columns for that:
+--
+--   is_automatic   "auto" decides the table's mode, because no pattern names the table
+--   source_bytes   its size at the source, or 0 if that doesn't matter.  Each description sets this to NULL.  The
+--                  table's doubts (doubts.sql) then wait until the source has told its size and "has_ranges"
+--   is_too_large   it has exceeded the limit.  This stays set when the table shrinks, so that its mode doesn't go back
+--                  and forth.  Another value of the option clears it
 
--- No table's name can match the alternative "auto", because each name has a dot.
+-- Returns whether the option is "auto", alone or before a pattern, as in "auto|public[.]orders".  The whole value can
+-- still serve as the pattern: "auto" matches no table, because each qualified name has a dot.
 CREATE FUNCTION kafka.relay_is_auto(store jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT store #>> '{}' ~ '^auto($|[|])'
 $$;
 COMMENT ON FUNCTION kafka.relay_is_auto(jsonb) IS 'internal: whether the option store has the value auto';
 
--- A table without such a key is stored from its first change on, because only its copy can tell which rows the stream
--- has sent (../first_rows.c).
+-- Returns whether a description shows a unique index that may serve for ranges.  This is the guess until the source has
+-- been asked.  A table without such an index is stored from its first change on, because only its copy can tell which
+-- rows the stream has sent already (../first_rows.c).
 CREATE FUNCTION kafka.relay_shows_range_key(description jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT description @> '{"primary_key": {"deferrable": false}}' OR description ?| '{identity_index, spare_index}'
 $$;
 COMMENT ON FUNCTION kafka.relay_shows_range_key(jsonb) IS 'internal: whether a description suggests ranges';
 
+-- Returns whether "auto" still needs the source's answer about a table.  Only published tables that aren't partitioned
+-- are measured.
 CREATE FUNCTION kafka.relay_is_unmeasured(t kafka.relay_table) RETURNS boolean
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -32,7 +42,8 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_is_unmeasured(kafka.relay_table) IS
 'internal: whether the source must be asked for the size of a table';
 
--- Such a table is neither read nor warned of, because its mode may be about to change.
+-- Returns whether "auto" may be about to change a table's mode.  Until that is settled, the supervisor neither reads
+-- the table nor warns of it.
 CREATE FUNCTION kafka.relay_awaits_mode(t kafka.relay_table) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -43,7 +54,9 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_awaits_mode(kafka.relay_table) IS 'internal: whether a table waits for its mode';
 
--- A copy in doubt may lack most rows.  A locked copy counts as empty, so that the supervisor never waits for it.
+-- Returns the bytes that a table takes, or would take, on the relay.  A copy that is in doubt or isn't stored may lack
+-- most rows, so it counts with at least its size at the source.  The supervisor must not wait for a locked copy, so
+-- that one counts with its last known size at the source, or as empty.
 CREATE FUNCTION kafka.relay_measure_copy(t kafka.relay_table) RETURNS bigint
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = 1 AS $$
 BEGIN
@@ -54,7 +67,9 @@ EXCEPTION WHEN lock_not_available THEN
 END $$;
 COMMENT ON FUNCTION kafka.relay_measure_copy(kafka.relay_table) IS 'internal: the bytes that a stored table takes';
 
--- Stores the source's answer, unless the table has got a newer description than the "version" that was asked about.
+-- Stores the sizes and "has_ranges" from the source's answer, and returns the copies that have got them.  "version" is
+-- the xmin that the copy's row had when the source was asked.  A row that has changed since or is locked is skipped,
+-- because the table may have a newer description.
 CREATE FUNCTION kafka.relay_note_sizes(answer jsonb) RETURNS SETOF regclass
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	WITH fresh AS (
@@ -67,11 +82,15 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_note_sizes(jsonb) IS 'internal: stores the sizes of tables at the source';
 
--- Chooses the modes, the smallest tables first, and returns whether one has changed.  Partitions share their root's
--- mode.  While only some of them lack ranges, as amid a migration, the root keeps its mode unless such a partition has
--- rows to send.  A table whose copy has old rows for a pipeline stays stored, whatever its size is.
+-- Decides which tables "auto" stores, and returns whether any decision has changed.  Tables without ranges are stored,
+-- the smallest first, as long as they take less than 100 MB together.  A table whose old rows a pipeline needs stays
+-- stored whatever its size is, and doesn't count toward that limit.
 --
--- A table grows unnoticed while it isn't stored.  So it becomes stored only by sizes from this answer of the source.
+-- A partitioned table is decided as a whole.  If only some of its partitions lack ranges, as in the middle of a
+-- migration, it keeps its mode, unless the existing rows of such a partition have yet to be sent.
+--
+-- The relay doesn't see a table grow while it isn't stored.  So a table becomes stored only if its size is from this
+-- "answer" of the source.  An older size is cleared, which makes the supervisor ask again.
 CREATE FUNCTION kafka.relay_choose_stored(answer jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off SET enable_nestloop = off AS $$
 DECLARE

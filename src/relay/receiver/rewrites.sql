@@ -1,8 +1,18 @@
 -- rewrites.sql
---	  Notes what a new file may have changed.  ../rewrites.c and ../supply/unstored_doubts.c read the notes.
+--	  Records what a rewrite of a table at the source may have changed, so that a repair sends no more than it must.
+--
+-- A new relfilenode puts a copy "in doubt", because its rows may have changed outside the stream (doubts.sql).  The two
+-- functions here add fields to the stored description that narrow this down.  ../rewrites.c and
+-- ../supply/unstored_doubts.c read them.
+--
+-- Each field contains the copy's counter "doubts", and is valid only while that counter is unchanged.  So any other
+-- doubt cancels the field.  "known" is the copy's row in kafka.relay_table from before the description "received".
 
--- Returns the field "rewrite" for a table's new description, or {}.  why: the doubt that this description has raised.
--- "known" is the copy's row from before.  The note holds only for one count of doubts, so any other doubt voids it.
+-- Returns the field "rewrite" if rewrites are the only cause of the copy's doubt, and otherwise {}.  "why" is the doubt
+-- that the new description has raised, if any.
+--
+-- The field's "columns" has the attnums of the older columns that these rewrites have altered.  It is empty if they
+-- have only added columns, and absent if the altered columns are unknown.
 CREATE FUNCTION kafka.relay_note_rewrite(known kafka.relay_table, received jsonb, is_late boolean, why text)
 RETURNS jsonb LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -31,8 +41,9 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_note_rewrite(kafka.relay_table, jsonb, boolean, text) IS
 'internal: the note that a rewrite is the only cause of a doubt';
 
--- Returns the field "old_toasted" for the new description of a table in doubt, or {}.  The field says that the table
--- has had the same TOASTed values since its doubt began.  Like "rewrite", it holds only for one count of doubts.
+-- Returns the field "old_toasted" if no rewrite has changed the TOASTed values of a table with the doubt "new_file"
+-- since that doubt began, and otherwise {}.  One proof is that the TOAST table has kept its OID, because a rewrite by
+-- ALTER TABLE creates another.
 CREATE FUNCTION kafka.relay_note_old_toasted(known kafka.relay_table, received jsonb) RETURNS jsonb
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN

@@ -1,14 +1,17 @@
 -- sizes.sql
---	  Chooses how many rows a read at the source gets, for copies, for pipelines and for verifications.
+--	  Chooses how many rows one read at the source asks for, so that it takes little time and memory.
 --
--- "sizes" is what the earlier reads of a table have shown, and begins as {}.  It has these keys:
+-- The reads for copies, pipelines and verifications all use these functions.  The caller keeps an object "sizes" with
+-- what the earlier reads of a table have shown.  It begins as {}, and gets these keys, where <step> is a kind of read:
 --
---	 row_bytes			 the bytes of a row
---	 <step>				 the rows of the next read of this kind
---	 small <step>		 so many reads of this kind follow before they may grow
+--   row_bytes      the average bytes of a row in the last read that had rows
+--   <step>         the number of rows for the next read of this kind
+--   small <step>   how many more reads of this kind must pass before that number may grow
 --
 -- TK_SHRUNK_SIZES in ../ranges/reader.h sets the last two after a read that was too large.
 
+-- Returns the number of rows for the next read.  The first read gets at most 256 rows, and is assumed to have 64 kB in
+-- each.
 CREATE FUNCTION kafka.relay_choose_size(sizes jsonb, step text, most_rows integer, most_bytes bigint) RETURNS integer
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -17,7 +20,9 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_size(jsonb, text, integer, bigint) IS 'internal: the rows of the next read';
 
--- Sizes the next read for "goal_ms".  A read that has not reached its limit doesn't show that a larger one would do.
+-- Returns "sizes" after a read, scaled so that the next read takes about "goal_ms".  For example, if 1000 rows took 50
+-- ms and the goal is 200 ms, the next read gets 4000 rows.  The number grows at most eightfold, and only after a read
+-- that has reached its limit, because a smaller result doesn't show how long a full one would take.
 CREATE FUNCTION kafka.relay_adapt_sizes(sizes jsonb, outcome jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

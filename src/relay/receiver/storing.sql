@@ -1,10 +1,19 @@
 -- storing.sql
---	  The option "store": which tables a relay stores, and the steps from one mode to the other.
+--	  Implements the option "store", which says for which tables the relay's copies keep rows.
 --
--- "is_stored" is what the option wants.  The apply worker lets the mode (../supply/modes.h) follow at a heartbeat,
--- which is between two transactions, and after which the tap reads the modes again.  ../supply/switches.c takes the
--- last step.
+-- The copy of any other table is empty, and pipelines get its existing rows from the source: the table is "supplied".
+-- A copy's "mode" is stored, emptying, unstored or filling ("Tables that aren't stored" in ../README).  A "doubt" is a
+-- reason why a copy may differ from its table, and lasts until the supervisor has dealt with it (doubts.sql).
+--
+-- A change of the mode takes three steps:
+--
+--   1   A function of this file or of automatic.sql sets "is_stored", which is only what the option wants.
+--   2   At a heartbeat the apply worker switches to emptying or filling (kafka.relay_follow_store()).  A heartbeat
+--       lies between two transactions, and the tap reads the modes again after it.
+--   3   The supervisor ends the change when all pipelines have passed it (../supply/switches.c).
 
+-- Returns whether a value of the option names this table.  The value is a boolean, or a regular expression for the
+-- whole of schema.table.
 CREATE FUNCTION kafka.relay_matches_store(store jsonb, description jsonb) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -13,7 +22,8 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_matches_store(jsonb, jsonb) IS 'internal: whether the option store names a table';
 
--- A partition goes by its root.
+-- Returns whether a new table is stored, and whether "auto" decides that from then on.  A partition gets the same as
+-- its parent.  "auto" begins by storing a table whose description shows no key by which it could be read in ranges.
 CREATE FUNCTION kafka.relay_choose_first_mode(received jsonb, OUT stores boolean, OUT automatic boolean)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -27,7 +37,8 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_first_mode(jsonb) IS 'internal: whether a new copy keeps rows';
 
--- Has the user given the copy REPLICA IDENTITY FULL, for old values that the source doesn't log?
+-- Returns whether the user has given the copy REPLICA IDENTITY FULL although its table has another identity.  The old
+-- values in records then come from the copy's rows, so the table must stay stored.
 CREATE FUNCTION kafka.relay_needs_old_rows(t kafka.relay_table) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -37,7 +48,9 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_needs_old_rows(kafka.relay_table) IS
 'internal: whether a copy logs more than its table';
 
--- An attached table gets the mode of its parent, unless that would cost it its old rows.
+-- Gives a table that is attached as a partition, and its own partitions, the parent's choice of whether to be stored.
+-- A copy stays stored if records need its old rows (kafka.relay_needs_old_rows()).  "known" is the table's row from
+-- before the description "received".
 CREATE FUNCTION kafka.relay_follow_root(known kafka.relay_table, received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -55,8 +68,14 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_root(kafka.relay_table, jsonb) IS 'internal: gives a partition its root''s mode';
 
--- Only another value chooses the modes anew, so that a renamed table keeps its mode.  The lock waits for the copies
--- that the apply worker is creating.  With "auto" a table keeps its mode until the supervisor has measured it.
+-- Sets the option, and with it "is_stored" and "is_automatic" of the copies.  A partition goes by the name of its root.
+-- A table that is left to "auto" keeps its mode until the supervisor has measured it.
+--
+-- Setting the same value again does nothing, so a table that was renamed keeps its mode.  The lock waits for copies
+-- that the apply worker is creating, which would otherwise go by the former value.
+--
+-- Two values are refused: a pattern that matches no table and would empty copies, which is probably a mistake; and a
+-- value that leaves out a table whose old rows are needed.
 CREATE FUNCTION kafka.relay_set_store(wanted jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -101,8 +120,9 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_set_store(jsonb) IS 'internal: sets the option store';
 
--- Returns a value for the option that also matches this table, and the stored tables that were renamed.  Hints call
--- this function, so that one hint doesn't undo another.
+-- Returns the present value of the option, extended so that it also matches this table.  Hints propose a call of this
+-- function instead of a constant, so that following one hint doesn't undo another.  The result also names the stored
+-- tables that a rename has taken out of the pattern, because a new value would otherwise empty their copies.
 CREATE FUNCTION kafka.relay_extend_store(copy regclass) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT CASE WHEN store = 'true' THEN store ELSE to_jsonb(concat_ws('|', nullif(store, 'false') #>> '{}', (
@@ -116,6 +136,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_extend_store(regclass) IS 'internal: the option store with one more table';
 
+-- Returns whether any pipeline has an unfinished or requested snapshot of this copy.
 CREATE FUNCTION kafka.relay_has_snapshot(copy regclass) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -132,9 +153,15 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_is_outbox(regclass) IS 'internal: whether a pipeline sends a copy as an outbox';
 
--- A stored table first ends its comparison and its snapshots, which would begin again otherwise.  A first copy is given
--- up, except that of an outbox: only the copy knows which events the stream has sent.  A table that is too large for
--- "auto" is not read for a doubt, because the stream would wait for its copy.
+-- Returns whether a copy may begin to change its mode.  The cases are, in the order of the code:
+--
+--   * A supplied table may, and so may one that can't be copied.
+--   * A copy without a doubt waits for its snapshots, which would otherwise begin again.
+--   * A table that is too large for "auto" waits for no doubt but a verification.  It would be read in one piece, and
+--     the whole stream would wait for that.
+--   * A copy in doubt that has been filled waits for its comparison, unless that has failed.
+--   * The first filling of a copy is given up, except for an outbox.  Only its copy tells which events the stream has
+--     sent already.
 CREATE FUNCTION kafka.relay_may_switch(t kafka.relay_table) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -146,6 +173,7 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_may_switch(kafka.relay_table) IS 'internal: whether a table can change its mode now';
 
+-- Asks the supervisor to fill an empty copy.  A doubt of the kind "refill" causes neither a snapshot nor a warning.
 CREATE FUNCTION kafka.relay_refill(copy regclass) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -154,9 +182,14 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_refill(regclass) IS 'internal: has a copy filled, unnoticed by pipelines';
 
--- Runs at each heartbeat.  The new number of doubts makes the reads void that are under way.  A table with a doubt gets
--- its warning first, and is filled afterwards.  But if "auto" stores a table whose first rows are still to come, it
--- gets a first copy, because the source could not supply its snapshot.  That copy would repeat an outbox's events.
+-- Switches each copy whose mode differs from what the option wants to emptying or filling.  The apply worker calls this
+-- at each heartbeat.  Raising the counter "doubts" makes the supervisor discard the reads that it has begun under the
+-- former mode.  If a table is in doubt already, its pipelines first get their warning, and the refill follows
+-- (../supply/unstored_doubts.c).
+--
+-- "is_first" is the exception: "auto" has chosen to store a table whose existing rows have yet to be sent.  The source
+-- can't supply a snapshot of a table without ranges, so the copy becomes "stored" at once, and is filled like a new
+-- one.  That is not done for an outbox that has had changes, because its snapshot would repeat these events.
 CREATE FUNCTION kafka.relay_follow_store() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -180,8 +213,12 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_store() IS 'internal: lets the stream begin or cease to write to copies';
 
--- The statistics of a table's ancestors have its values too.  The tables of the ranges are locked for a wipe.  The
--- stream waits behind a request for the copy's lock, so that request is short, and cancels autovacuum early.
+-- Removes a table's values from the relay when it ceases to be stored: the copy's rows, the keys that its reads have
+-- left, and its statistics.  The statistics of its ancestors and indexes contain its values too.
+--
+-- The stream queues behind a request for the copy's lock, so lock_timeout is short.  deadlock_timeout is shorter still,
+-- because PostgreSQL cancels an autovacuum that holds the lock only after that time.  The LOCK at the end lets the
+-- caller remove the deleted keys from the files of these two tables (../supply/wipe.c).
 CREATE FUNCTION kafka.relay_discard_rows(copy regclass) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = 200 SET deadlock_timeout = 20 AS $$
 BEGIN

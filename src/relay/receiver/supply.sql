@@ -1,10 +1,22 @@
 -- supply.sql
---	  Chooses the reads of the tables that aren't stored, and stores their results.  ../supply/demands.c calls this.
+--	  Plans the reads by which the source "supplies" the rows of tables that aren't stored, and records their progress.
 --
--- A demand has "pipeline", "copy" and "by_keys", which name a row of kafka.relay_supply.
+-- ../supply/demands.c calls these functions and makes the reads.  "Tables that aren't stored" in ../README tells why
+-- the supplied rows are right.  These words are used here:
+--
+--   demand       what one pipeline needs of one table: its snapshot, or its wanted keys.  As JSON it has "pipeline",
+--                "copy" and "by_keys", which name a row of kafka.relay_supply
+--   wanted key   the key of a row that a pipeline needs, for a TOASTed value or a repair (kafka.relay_wanted)
+--   ranges       short reads in the order of a unique index on NOT NULL columns.  A table without one "has no ranges"
+--   plan         the source's answer on how a table can be read, with its key, file and size (../at_source/ranges.sql)
+--   cursor       "read_to", the key or ctid of the last row that a snapshot has got, and "read_until", where it ends
 
--- Lists what a pipeline waits for, and first what can be read now.  A snapshot whose copy has a new file begins again,
--- and one with a request may.  Tables take turns with their wanted keys, so that a backfill delays no other table.
+-- Lists up to 100 demands of a pipeline, either for wanted keys or for snapshots.  Those that can be read at once
+-- ("is_due") come first.  Among demands for keys, the table that was served longest ago is next, so that a mass UPDATE
+-- of one table delays no other.
+--
+-- A snapshot is left out if its copy has got a new relfilenode, because it will begin again, or if another snapshot has
+-- been requested, because it may.
 CREATE FUNCTION kafka.relay_list_demands(pipeline integer, of_keys boolean, OUT copy oid, OUT snapshot bigint,
 	OUT demand jsonb, OUT source_key jsonb, OUT is_due boolean)
 RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
@@ -30,7 +42,8 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_list_demands(integer, boolean) IS 'internal: the rows that a pipeline waits for';
 
--- Returns the copy's columns for the key by which the source reads.  NULL: the table has no ranges.
+-- Returns the copy's attnums for the columns of the index by which the source reads.  Returns NULL if "source_key" is
+-- NULL, which means that the table has no ranges.
 CREATE FUNCTION kafka.relay_map_key(copy regclass, source_key jsonb) RETURNS smallint[]
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
@@ -48,7 +61,11 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_map_key(regclass, jsonb) IS 'internal: the columns by which a table is read';
 
--- Returns the oldest wanted keys, each once.  "taken" says for each note how many of its keys these are.
+-- Returns up to "size" of the oldest wanted keys as the text of an array, without duplicates.  "is_full" says that the
+-- limit was reached.
+--
+-- A row of kafka.relay_wanted has many keys, and only its first ones may fit.  So "taken" tells for each row, named by
+-- ctid and xmin, how many of its keys were taken.  kafka.relay_conclude_supply() removes these after the read.
 CREATE FUNCTION kafka.relay_take_wanted(c kafka.relay_supply, by_key smallint[], size integer, OUT keys text,
 	OUT taken jsonb, OUT is_full boolean)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan
@@ -67,8 +84,9 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_take_wanted(kafka.relay_supply, smallint[], integer) IS
 'internal: the keys of the next read';
 
--- Returns the source's file if a snapshot goes by blocks, and NULL if it goes by keys.  See "Snapshots by blocks" in
--- ../README.
+-- Decides whether a snapshot reads the table block by block or in the order of its key.  Returns the table's
+-- relfilenode at the source for blocks, and NULL for keys.  "Snapshots by blocks" in ../README gives the reason for
+-- each condition.
 CREATE FUNCTION kafka.relay_choose_blocks(c kafka.relay_supply, demand jsonb, plan jsonb) RETURNS oid
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -81,9 +99,16 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_choose_blocks(kafka.relay_supply, jsonb, jsonb) IS
 'internal: whether a snapshot goes by blocks';
 
--- Returns the request for the next read, if there is one.  "state" is for kafka.relay_conclude_supply().  "refusal"
--- says why the pipeline won't get some of its rows.  A cursor holds for one key, or for one file.  If the snapshot must
--- go by another, it begins at its first row.
+-- Prepares the next read for a demand, and returns:
+--
+--   request   what the source is asked for; NULL if there is nothing to read
+--   keys      the wanted keys that the read is to fetch
+--   state     what kafka.relay_conclude_supply() needs after the read
+--   key       the copy's attnums of the key
+--   refusal   why the pipeline won't get some of its rows, for a warning with "hint"
+--
+-- A cursor is valid only for one key, or for one relfilenode if the snapshot goes by blocks.  If the snapshot must go
+-- by another, it begins again at the first row.
 CREATE FUNCTION kafka.relay_choose_supply(demand jsonb, plan jsonb, most_bytes bigint, OUT request jsonb, OUT keys text,
 	OUT state jsonb, OUT key smallint[], OUT refusal text, OUT hint text)
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
@@ -112,10 +137,12 @@ BEGIN
 	WHERE (s.pipeline_id, s."table", s.by_keys) = (c.pipeline_id, c."table", c.by_keys)
 	RETURNING jsonb_build_object('version', concat(s.ctid, s.xmin)) INTO state;
 
-	-- Hints must know that a table has no ranges, but no description reports FORCE ROW LEVEL SECURITY.
+	-- Hints need to know whether the table has ranges.  Its description doesn't tell, because no description reports
+	-- FORCE ROW LEVEL SECURITY.
 	UPDATE kafka.relay_table SET has_ranges = plan ? 'key'
 	WHERE "table" = c."table" AND NOT plan ? 'grant' AND coalesce(has_ranges, true) <> (plan ? 'key');
 
+	-- Give up what can't be read: wanted keys of other columns than the present key, or a snapshot without ranges.
 	IF c.by_keys THEN
 		DELETE FROM kafka.relay_wanted w
 		WHERE (w.pipeline_id, w."table") = (c.pipeline_id, c."table")
@@ -132,8 +159,8 @@ BEGIN
 		hint := kafka.relay_propose_storing(c."table");
 	END IF;
 
-	-- The id of a change has room for 65,535 rows of a read.
-	-- A small table takes one read, and so needs no bounds.  Its values may be compressed to a sixteenth.
+	-- A read has at most 25,000 rows, well below the 65,535 that a change id can number.  A small table takes one read,
+	-- and so needs no bounds.  Its values may be compressed to a sixteenth of their size.
 	is_small := NOT c.by_keys AND c.sizes = '{}' AND (plan ->> 'size')::bigint <= most_bytes / 16;
 	most := CASE WHEN is_small THEN 25000 ELSE kafka.relay_choose_size(c.sizes, 'read', 25000, most_bytes) END;
 	request := jsonb_build_object('key', c.source_key, 'limit', most, 'rows', true);
@@ -153,7 +180,12 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_supply(jsonb, jsonb, bigint) IS 'internal: the next read for a pipeline';
 
--- Runs in the transaction that passes the rows.  Returns false if the pipeline has let the snapshot begin again.
+-- Records a finished read: moves the snapshot's cursor to "last", or removes the wanted keys that were read, and clears
+-- an earlier failure of the table.  This runs in the transaction that writes the rows to the WAL, so a crash keeps both
+-- or neither.
+--
+-- Returns false if the demand's row has changed since the read was planned, because the pipeline has begun the snapshot
+-- again.
 CREATE FUNCTION kafka.relay_conclude_supply(outcome jsonb, last text[]) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
@@ -186,7 +218,9 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) IS
 'internal: stores the result of a read for a pipeline';
 
--- The next read finds that the source reads by another key.
+-- Gives up a demand's cursor or wanted keys after the source has rejected their values, as it may after a migration.
+-- The stored key is cleared, so kafka.relay_choose_supply() takes the table's key for a new one.  It then begins the
+-- snapshot again, or drops the wanted keys with a warning.
 CREATE FUNCTION kafka.relay_void_supply(demand jsonb) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay_supply SET source_key = NULL
@@ -196,7 +230,11 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_void_supply(jsonb) IS 'internal: gives up a cursor or keys that the source refuses';
 
--- A pipeline's reader must pass the commit of a snapshot's last rows, so only this later transaction knows their end.
+-- Stores the end positions of the snapshots that have been read completely, and deletes the demands that nobody has any
+-- more.  "is_idle" also deletes the rows in kafka.relay_supply that serve wanted keys.
+--
+-- A pipeline has a whole snapshot when it has decoded the commit of the last rows.  That transaction can't know the
+-- position after its own commit, so this later one stores it as "ended_at".
 CREATE FUNCTION kafka.relay_tidy_supply(is_idle boolean) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
@@ -216,7 +254,7 @@ BEGIN
 			FOR UPDATE SKIP LOCKED));
 	END IF;
 
-	-- Nobody waits for the read that has failed.
+	-- Clear the failure of a read for which no pipeline waits any more.
 	FOR copy IN
 		UPDATE kafka.relay_table t SET failure = NULL, retry_at = NULL
 		WHERE is_supplied AND doubt IS NULL AND retry_at IS NOT NULL
