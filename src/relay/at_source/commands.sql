@@ -1,18 +1,33 @@
 -- commands.sql
---	  Finds the text of the running ALTER TABLE, for the two clauses that no catalog row shows in time.
+--	  Finds the text of the running ALTER TABLE, for two clauses that the catalog doesn't show in time.
 --
--- These clauses are DROP NOT NULL and REPLICA IDENTITY.  PostgreSQL tells only the whole string that a client has sent,
--- which may be a script.  So its first ALTER TABLE splits the script, and each one counts itself.  The count is in a
--- setting of the session, because a script may commit.  Where counting is unreliable, all commands of the script are
--- taken to be running.  That can lock a table too early, but makes no command fail.
+-- The relay may have set a table's replica identity: it "gives" one with the option set_replica_identity
+-- (identities.sql), and "lends" FULL while it can't move a table to another publication (publishing.sql).  The event
+-- trigger must then know of these clauses:
 --
--- "callers" is the context of follow_ddl(), which has one line unless a function runs the command.
+--   DROP NOT NULL      PostgreSQL refuses it for a column of the identity's index, so the identity must change first
+--   REPLICA IDENTITY   if it sets the identity that the table has already, no catalog row shows the application's wish
+--
+-- current_query() returns the whole string that the client has sent, which may be a script of many commands.  So the
+-- trigger splits the script at its first ALTER TABLE, and then counts these commands to know which one is running.  It
+-- keeps the commands and the count in the settings "commands" and "place" of the session, because a script may commit.
+-- Where counting is unreliable, all commands of the script are taken to be running.  That can lock a table too early,
+-- but makes no command fail.
+--
+-- "callers" is the PG_CONTEXT of follow_ddl().  It has one line unless a function runs the command.
 
+-- Returns false if a script certainly has neither clause.  A comment may stand between a clause's first two words.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.may_have_clause(script text) RETURNS boolean LANGUAGE sql IMMUTABLE
 RETURN script ~* '\m(drop\s+not|replica\s+identity|(drop|replica)\s*(--|/\*))';
 
--- Returns a script's ALTER TABLE commands, separated by semicolons.  Those without the clauses are empty.  NULL: the
--- script is hard to split, or may reset the count, or may run an ALTER TABLE that only it or only the trigger shows.
+-- Returns a script's ALTER TABLE commands without comments and strings, separated by semicolons.  A command that has
+-- neither clause is left empty, so that the n-th part is still the n-th ALTER TABLE.
+--
+-- Returns NULL if counting would be unreliable:
+--
+--   * the script is hard to split, as with nested comments or a backslash before a quote
+--   * it may reset the count, as by ROLLBACK or RESET ALL
+--   * the trigger may see other ALTER TABLE commands than the text has, as with CREATE EXTENSION or SET event_triggers
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.split_script(script text) RETURNS text LANGUAGE plpgsql IMMUTABLE AS $f$
 DECLARE
 	dollar_quotes text[] := ARRAY(
@@ -37,13 +52,16 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.strip_script(script text) RETURNS te
 RETURN CASE WHEN kafka_relay_NAME.may_have_clause(script)
 	THEN regexp_replace(script, '--[^\n]*|/\*(?:[^*]|\*+[^*/])*\*+/', ' ', 'g') ELSE '' END;
 
--- Returns the number of the client's running ALTER TABLE.  0: the commands aren't counted.  NULL: no trigger has read
--- this script yet.  All commands of a script have the same statement_timestamp().
+-- Returns which ALTER TABLE of the client's script is running, counted from 1.  Returns 0 if this script's commands
+-- aren't counted, and NULL if no trigger has read the script yet.  The setting has the form "timestamp#number".  All
+-- commands of a script have the same statement_timestamp(), so another timestamp means an earlier script.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.read_place() RETURNS integer LANGUAGE sql STABLE
 RETURN CASE split_part(current_setting('kafka_relay_NAME.place', true), '#', 1)
 	WHEN statement_timestamp()::text
 	THEN split_part(current_setting('kafka_relay_NAME.place', true), '#', 2)::integer END;
 
+-- Counts an ALTER TABLE at its start, unless a function runs it.  The first one of a script stores the script's
+-- commands.  Counting is needed only if the script may have one of the clauses, and has several ALTER TABLE commands.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.count_command(callers text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
 	place integer := kafka_relay_NAME.read_place();
@@ -62,7 +80,9 @@ BEGIN
 		concat(statement_timestamp(), '#', coalesce(place + 1, (strpos(commands, ';') > 0)::integer, 0)), false);
 END $$;
 
--- Returns the commands that may be running, without comments.  The context lacks the text of a function in SQL.
+-- Returns the text of the commands that may be running, without comments.  If a function runs the ALTER TABLE, its text
+-- is usually in "callers".  PostgreSQL leaves it out for a function in SQL, and the client's whole script is then
+-- taken.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.read_running(callers text) RETURNS text LANGUAGE plpgsql STRICT AS $$
 DECLARE
 	place integer := kafka_relay_NAME.read_place();
@@ -77,7 +97,8 @@ BEGIN
 	RETURN split_part(current_setting('kafka_relay_NAME.commands'), ';', place);
 END $$;
 
--- Finds the last ALTER TABLE of this table that has a clause, and returns the first group of that pattern.
+-- Finds the last ALTER TABLE of this table in "commands" that matches the regular expression "clause".  Returns the
+-- text of the expression's first group in lower case, or NULL if there is no such command.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_clause(commands text, relid oid, clause text) RETURNS text
 LANGUAGE plpgsql STRICT AS $$
 DECLARE
@@ -94,13 +115,15 @@ BEGIN
 		ORDER BY place DESC LIMIT 1);
 END $$;
 
--- A command changes no catalog row if it sets the identity that the relay has lent or given, so only its text tells.
+-- Returns the word after REPLICA IDENTITY in the running command on this table, such as "full" or "using", or NULL.
+-- Only this text shows that the application has asked for the same identity that the relay has lent or given.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_asked_identity(callers text, relid oid) RETURNS text LANGUAGE sql
 RETURN kafka_relay_NAME.find_clause(nullif(kafka_relay_NAME.read_running(callers), ''), relid,
 	'\mreplica\s+identity\s+(\w+)');
 
--- Returns the tables with a given identity for which the running command has DROP NOT NULL, also by an ancestor.
--- With "of_index" only the columns of the identity's index count.
+-- Returns the tables whose identity the relay has given, and on which the running command has DROP NOT NULL.  A command
+-- on an ancestor counts too.  With "of_index" the clause must name a column of the identity's index.  The tables are
+-- found by the empty functions named given_<OID>_..., which record given identities (identities.sql).
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_loosened(callers text, of_index boolean) RETURNS SETOF oid
 LANGUAGE plpgsql STRICT AS $$
 DECLARE

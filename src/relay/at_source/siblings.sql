@@ -1,14 +1,18 @@
 -- siblings.sql
---	  Finds the partitions and children that are alike, so that one description stands for all of them.
+--	  Groups the partitions and children that are alike, so that one description stands for a whole group.
 --
--- A description takes many times as long as ALTER TABLE needs for a partition, and the application waits for both.  So
--- only one table of each group is described, which is its "model".  Of its siblings a message has only the parts in
--- which they differ, and the relay completes their descriptions (receiver/siblings.sql).
+-- Describing a partition takes many times as long as ALTER TABLE needs for it, and the application waits for both.  So
+-- only one table of each group is described, the "model".  For the others, its "siblings", the message has only their
+-- "own" parts, such as the name and the partition bound.  The relay completes their descriptions
+-- (../receiver/siblings.sql).  The "traits" of a table are all other facts, and tables with equal traits form a group.
 --
--- Each catalog column on which describe_table(), is_wanted() or prepare_message() depend must be either in "own" or in
--- "traits" below.  A full survey uses no groups, and so would mend a wrong description.
+-- So each catalog column on which describe_table(), is_wanted() or prepare_message() depend must be either in "own" or
+-- in "traits" below.  If one is forgotten, a sibling gets a wrong description until the next full survey (survey.sql),
+-- which uses no groups.
 
--- Returns the traits that only a partitioned table has.  Its "missing" values are those of its first partition.
+-- Returns the traits that only a partitioned table has: its partition key, and the "missing" values (attmissingval) of
+-- its first partition, from which its description takes them.  If that partition is no ordinary table, the traits have
+-- the table's OID, so that it joins no group.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.read_partitioned_traits(relid oid) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -21,9 +25,14 @@ BEGIN
 		FROM pg_partitioned_table WHERE partrelid = relid LIMIT 1);
 END $$;
 
--- Groups those of the tables that have a parent.  "own" has the members' own parts, in the same order.  A table stays
--- alone if its traits have its OID: if its name decides whether it is wanted, if it has a loan, or if a snapshot at
--- REPEATABLE READ may show outdated rows of it.
+-- Returns the groups of two or more tables with equal traits, among those of "tables" that have a parent.  "own" has
+-- the own parts of the members, in the same order.
+--
+-- A table is kept out of all groups by adding its OID to its traits.  That is done in these cases:
+--
+--   * it is an unpublished child by inheritance, so its name decides whether the relay wants it
+--   * the relay has lent it REPLICA IDENTITY FULL (publishing.sql)
+--   * the transaction is at REPEATABLE READ or above, and may see outdated catalog rows of the table (xmax is set)
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.group_by_traits(tables oid[], OUT members oid[], OUT own jsonb)
 RETURNS SETOF record LANGUAGE plpgsql STABLE SET enable_bitmapscan = off AS $$
 DECLARE
@@ -89,8 +98,10 @@ BEGIN
 	GROUP BY traits HAVING count(*) > 1;
 END $$;
 
--- Returns each wanted one of these tables once: by itself, or among the siblings of a model.  Tables come by themselves
--- if they have to be published or given an identity.  A relay with an older catalog would overlook siblings.
+-- Returns each of these tables that the relay wants, once: either as a "model", or among the "siblings" of one.  A
+-- table that is in no group is a model without siblings.  So is each table that has yet to be put into the right
+-- publication or given a replica identity, because the caller does that only for models.  A relay whose catalog is
+-- older than 1.6 would overlook siblings, so it gets no groups.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_models(tables oid[], OUT model oid, OUT siblings jsonb)
 RETURNS SETOF record LANGUAGE plpgsql STABLE AS $$
 DECLARE

@@ -1,10 +1,13 @@
 -- row_types.sql
---	  Gives a column whose type is the row of a table a type that reads its values.
+--	  Provides the relay's type for a column whose type at the source is the row type of a table.
 --
--- The copy's own row type serves while it has the table's fields in their order.  But a copy lacks generated columns,
--- and has another order after DROP EXPRESSION or as a partition.  Without event triggers it also follows a migration
--- only at its own next change.  Then the copy gets a "twin", which is a composite type with the table's fields.
--- Records don't have the names of types, so they are the same with both.
+-- After CREATE TABLE history (old_row orders) at the source, the relay needs a type that parses the rows of "orders".
+-- The row type of the copy of "orders" will do as long as the copy has the table's fields in the same order.  But a
+-- copy lacks generated columns, and has another order after DROP EXPRESSION or as a partition.  Without event triggers
+-- a copy also follows a migration only when its own table next changes.
+--
+-- In these cases the copy gets a "twin": a composite type with the fields that the table has at the source.  Records
+-- don't contain the names of types, so they are the same with either type.
 
 CREATE FUNCTION kafka.relay_name_twin(copy regclass) RETURNS text
 LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
@@ -22,6 +25,7 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_find_twin(regclass) IS 'internal: the type for the rows of a table, if it has one';
 
+-- Returns whether a column, a type or another object uses the copy's row type, or an array of it.
 CREATE FUNCTION kafka.relay_is_row_used(copy regclass) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -32,8 +36,11 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_is_row_used(regclass) IS 'internal: whether anything has the row type of a copy';
 
--- NULL: the description is older than 1.6, and has only the names of its generated columns.  After an unreported DROP
--- EXPRESSION a column is in both lists.
+-- Returns the fields of a table's row type in the order of their attnums, with the generated columns.  Returns NULL if
+-- the table has generated columns and the description is older than 1.6, which has only their names.
+--
+-- After a DROP EXPRESSION that no event trigger has reported, a column is in both lists of the description.  It is
+-- returned once.
 CREATE FUNCTION kafka.relay_list_fields(description jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_agg(to_jsonb(f) ORDER BY number), '[]') FROM (
@@ -45,8 +52,11 @@ LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_tem
 $$;
 COMMENT ON FUNCTION kafka.relay_list_fields(jsonb) IS 'internal: the fields of the rows of a table';
 
--- Lets all columns and types that are made of these row types look their types up again.  The copies in "leaving" are
--- dropped meanwhile.  The columns pass through text, and so keep their values and masks.
+-- Ends the use of these row types on the relay, and drops the copies in "leaving".
+--
+-- The columns that use the types become text, and the domains, ranges and composite types that contain them are
+-- dropped.  Then these types and tables follow their stored descriptions again, and so find a twin, or find that the
+-- type is missing.  No column is dropped, so the columns keep their values and masks.
 CREATE FUNCTION kafka.relay_replace_row_types(types regtype[], leaving regclass[]) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -67,7 +77,9 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_replace_row_types(regtype[], regclass[]) IS 'internal: ends the use of row types';
 
--- Provides a type with these fields.  A new twin begins with the earlier ones, which the stored values have.
+-- Makes sure that a type with these fields stands for the table's row type.  If the copy has no twin and its own
+-- columns match, nothing is done.  Otherwise the twin is created or altered.  A new twin first gets the "earlier"
+-- fields, because the values that are already stored have those.
 CREATE FUNCTION kafka.relay_follow_fields(copy regclass, earlier jsonb, fields jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -90,7 +102,9 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_fields(regclass, jsonb, jsonb) IS 'internal: creates or alters a twin';
 
--- Follows the description of the table itself.  One that only repeats the fields must not set a twin back.
+-- Updates the type for a table's rows after a new description of that table, if it has a twin or its row type is in
+-- use.  A description with the same fields as the earlier one is ignored.  kafka.relay_follow_row_type() may have given
+-- the twin newer fields meanwhile, and that must not be undone.
 CREATE FUNCTION kafka.relay_follow_own_row(copy regclass, earlier jsonb, received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -103,8 +117,11 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_own_row(regclass, jsonb, jsonb) IS 'internal: lets a row type follow its table';
 
--- Follows the description of a row type, which comes before that of each table or type that uses it.  It may be older
--- or newer than the stream, so the table's own description counts, except after a value has failed ("altered").
+-- Follows the description of a row type, which a message has before each table or type that uses it.
+--
+-- That description may be older or newer than the stream's position, so the fields that the relay already knows of the
+-- table take precedence.  The received fields count only if the relay knows none, or if the description has "altered",
+-- as after the apply worker has failed to parse a value.
 CREATE FUNCTION kafka.relay_follow_row_type(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -119,8 +136,9 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_row_type(jsonb) IS 'internal: prepares the type for the rows of a table';
 
--- A table that has only left the patterns is still the type of columns at the source.  So CASCADE must not drop these
--- with its copy.  Their type is missing from now on.
+-- Drops the copies of tables that have left the relay's patterns, if their row types are in use.  The source still has
+-- these tables, and columns of their types.  DROP TABLE ... CASCADE would drop such columns from other copies, so they
+-- get the type kafka.missing_type instead.
 CREATE FUNCTION kafka.relay_follow_unwanted(message jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

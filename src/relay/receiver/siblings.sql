@@ -1,8 +1,12 @@
 -- siblings.sql
---	  Completes the descriptions of tables that are like a described one (at_source/siblings.sql).
+--	  Expands a message in which one description stands for many similar partitions or children.
+--
+-- The source describes only one table of such a group, the "model".  For the others, its "siblings", it sends only the
+-- fields that may differ, such as the name and the partition bound (../at_source/siblings.sql).
 
--- Each sibling follows its model, with the digest that add_digest() would have given it at the source.  "marks" names
--- the parts that no digest covers.
+-- Returns the message with a whole description of each sibling, after that of its model.  A sibling gets the digest
+-- that add_digest() would have given it at the source, so that the survey finds no difference.  The model's field
+-- "marks" names the fields that digests leave out.
 CREATE FUNCTION kafka.relay_expand_siblings(message jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 BEGIN
