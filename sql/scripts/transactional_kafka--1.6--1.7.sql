@@ -131,24 +131,33 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	copy regclass;
 BEGIN
+	-- "old_rows" marks a copy to which the user had given REPLICA IDENTITY FULL.  "auto" must store such a table.
 	PERFORM kafka.relay_set_mode(array_agg("table"), stores, CASE WHEN stores THEN 'filling' ELSE 'unstored' END)
 	FROM (
 		SELECT "table", is_stored OR (is_automatic AND source_oid IN (
 			SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE is_current AND note ? 'old_rows')) IS TRUE
 		FROM kafka.relay_table) wanted ("table", stores)
 	GROUP BY stores;
+
+	-- Keep the present columns for kafka.relay_fits_backlog(), and mark the tables that the notes don't mention.
 	UPDATE kafka.relay_table SET adopted_shape = shapes -> source_oid::text, is_empty = false, has_unseen_rows = true;
 	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"new": true}'
 	WHERE source_oid NOT IN (SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE note ->> 'is' = 'copy');
+
+	-- An added column gets a new attnum.  So no column was replaced if the highest attnum is that of the oldest note.
 	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"replaced": false}'
 	WHERE adopted_shape -> 'replaced' = 'true' AND (source_oid, (description -> 'last_column')::integer) IN (
 		SELECT (note ->> 'oid')::oid, min((note -> 'last_column')::integer) FROM kafka.relay_lost_note GROUP BY 1);
+
+	-- Restore the REPLICA IDENTITY FULL that the user had set on the lost relay.
 	FOR copy IN
 		SELECT DISTINCT "table" FROM kafka.relay_table JOIN kafka.relay_lost_note ON source_oid = (note ->> 'oid')::oid
 		WHERE is_stored AND is_current AND note ? 'old_rows'
 	LOOP
 		EXECUTE format('ALTER TABLE %s REPLICA IDENTITY FULL', copy);
 	END LOOP;
+
+	-- A new copy would get a snapshot when it is filled.  Make its doubt a "refill", which pipelines don't notice.
 	UPDATE kafka.relay_table
 	SET filled = true, doubt = 'the relay has replaced a lost one', doubt_kind = 'refill', had_wrong_rows = false,
 		trusted_membership = (description ->> 'membership')::oid
@@ -603,10 +612,12 @@ BEGIN
 	WHERE (s.pipeline_id, s."table", s.by_keys) = (c.pipeline_id, c."table", c.by_keys)
 	RETURNING jsonb_build_object('version', concat(s.ctid, s.xmin)) INTO state;
 
-	-- Hints must know that a table has no ranges, but no description reports FORCE ROW LEVEL SECURITY.
+	-- Hints need to know whether the table has ranges.  Its description doesn't tell, because no description reports
+	-- FORCE ROW LEVEL SECURITY.
 	UPDATE kafka.relay_table SET has_ranges = plan ? 'key'
 	WHERE "table" = c."table" AND NOT plan ? 'grant' AND coalesce(has_ranges, true) <> (plan ? 'key');
 
+	-- Give up what can't be read: wanted keys of other columns than the present key, or a snapshot without ranges.
 	IF c.by_keys THEN
 		DELETE FROM kafka.relay_wanted w
 		WHERE (w.pipeline_id, w."table") = (c.pipeline_id, c."table")
@@ -623,8 +634,8 @@ BEGIN
 		hint := kafka.relay_propose_storing(c."table");
 	END IF;
 
-	-- The id of a change has room for 65,535 rows of a read.
-	-- A small table takes one read, and so needs no bounds.  Its values may be compressed to a sixteenth.
+	-- A read has at most 25,000 rows, well below the 65,535 that a change id can number.  A small table takes one read,
+	-- and so needs no bounds.  Its values may be compressed to a sixteenth of their size.
 	is_small := NOT c.by_keys AND c.sizes = '{}' AND (plan ->> 'size')::bigint <= most_bytes / 16;
 	most := CASE WHEN is_small THEN 25000 ELSE kafka.relay_choose_size(c.sizes, 'read', 25000, most_bytes) END;
 	request := jsonb_build_object('key', c.source_key, 'limit', most, 'rows', true);
@@ -970,11 +981,12 @@ DECLARE
 			THEN 'the slot of its lost relay no longer has transactions that Kafka may lack' END;
 	w record;
 BEGIN
-	-- Calls such as set_table() have only restored the lost pipeline's definition.
+	-- If the heir equals the lost pipeline, calls such as set_table() have only restored the former definition.
 	DELETE FROM kafka.warning WHERE pipeline_id = id AND kind = 'redefined'
 		AND NOT EXISTS (SELECT FROM kafka.relay_list_differences(p));
 
-	-- A warning that has outlasted its repair causes no further one, and that of a rewrite sends no old rows.
+	-- An inherited warning keeps the state of its repair, so that auto_repair doesn't repeat a finished one.  The
+	-- member 0 marks a warning whose only cause is a rewrite (../rewrites.c).
 	FOR w IN SELECT * FROM kafka.relay_list_heirs_warnings(p, gap) LOOP
 		PERFORM kafka.relay_warn(id, w.root, w.kind, w.why, w.members);
 		UPDATE kafka.warning
@@ -983,16 +995,24 @@ BEGIN
 				'the repair on the lost relay has left this warning' WHERE w.repair ? 'tried_with')
 		WHERE pipeline_id = id AND "table" = w.root AND kind = w.kind AND w.repair IS NOT NULL;
 	END LOOP;
+
+	-- Only unfinished snapshots begin again, and none of an outbox, which would repeat events.
 	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox)
 	FROM kafka.relay_list_debts(p) WHERE is_leaf;
 	UPDATE kafka.snapshot SET cancelled = true
 	WHERE pipeline_id = id
 		AND "table" IN (SELECT copy FROM kafka.relay_list_debts(p) WHERE note ? 'cancelled' AND NOT owes_rows);
+
+	-- The comparisons of topics with the source that were pending must still be made.
 	INSERT INTO kafka.relay_comparison (pipeline_id, "table", attempts, trust)
 	SELECT id, copy, 0, (note -> 'compared')::integer FROM kafka.relay_list_debts(p) WHERE note ? 'compared';
+
+	-- Don't tell consumers again of the end of a snapshot that the lost pipeline has finished.
 	INSERT INTO kafka.snapshot_end
 	SELECT id, root FROM kafka.relay_list_debts(p) WHERE p.options @> '{"snapshot_metadata": true}'
 	GROUP BY root HAVING NOT bool_or(owes_rows);
+
+	-- Decoding skips the source's transactions before sent_lsn.  It must skip none that Kafka may lack.
 	UPDATE kafka.relay_heir
 	SET sent_lsn = least(sent, (adoption ->> 'trusted')::pg_lsn, (adoption ->> 'described')::pg_lsn), lsn_shift = shift
 	WHERE pipeline_id = id;
@@ -1743,6 +1763,7 @@ BEGIN
 			UNION ALL SELECT xmin FROM kafka.snapshot UNION ALL SELECT xmin FROM kafka.copy_request
 			UNION ALL SELECT xmin FROM kafka.warning UNION ALL SELECT xmin FROM kafka.relay_comparison
 			UNION ALL SELECT xmin FROM kafka.written_topic UNION ALL SELECT xmin FROM kafka.kept_keys
+			UNION ALL SELECT xmin FROM kafka.former_field UNION ALL SELECT xmin FROM kafka.takeover
 			UNION ALL SELECT xmin FROM pg_class WHERE relreplident = 'f'
 			UNION ALL SELECT xmin FROM kafka.field_name UNION ALL SELECT xmin FROM pg_publication_rel) r)));
 END $$;
@@ -1822,7 +1843,7 @@ BEGIN
 			FOR UPDATE SKIP LOCKED));
 	END IF;
 
-	-- Nobody waits for the read that has failed.
+	-- Clear the failure of a read for which no pipeline waits any more.
 	FOR copy IN
 		UPDATE kafka.relay_table t SET failure = NULL, retry_at = NULL
 		WHERE is_supplied AND doubt IS NULL AND retry_at IS NOT NULL

@@ -235,6 +235,7 @@ BEGIN
 			UNION ALL SELECT xmin FROM kafka.snapshot UNION ALL SELECT xmin FROM kafka.copy_request
 			UNION ALL SELECT xmin FROM kafka.warning UNION ALL SELECT xmin FROM kafka.relay_comparison
 			UNION ALL SELECT xmin FROM kafka.written_topic UNION ALL SELECT xmin FROM kafka.kept_keys
+			UNION ALL SELECT xmin FROM kafka.former_field UNION ALL SELECT xmin FROM kafka.takeover
 			UNION ALL SELECT xmin FROM pg_class WHERE relreplident = 'f'
 			UNION ALL SELECT xmin FROM kafka.field_name UNION ALL SELECT xmin FROM pg_publication_rel) r)));
 END $$;
