@@ -2,7 +2,7 @@
  * key_checker.c
  *	  The process that compares keys for kafka.check(): how it begins, and how it ends.
  *
- * It is like the verifier, but its pipeline doesn't exist.  The definition comes from the session (sql/check/planned_keys.c),
+ * It is like the verifier, but its pipeline doesn't exist.  Its definition comes from sql/check/planned_keys.c,
  * and the entry belongs to no registry.  It writes nothing, neither here nor in Kafka or the schema registry.
  */
 #include "postgres.h"
