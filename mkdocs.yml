@@ -19,6 +19,7 @@ theme:
 extra_css: [site.css]
 
 markdown_extensions:
+  - pymdownx.superfences  # for blocks of code in lists
   - toc: {permalink: '#'}
 
 nav:
