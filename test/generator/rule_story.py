@@ -246,7 +246,8 @@ def back_up(writer, table, name=None):
 
 def swap(writer, table):
     """The new table is judged by the name that it takes, but a rule that has singled out its column holds."""
-    model, name, masks, follows = writer.model, table.name, dict(table.masks), "follow" in writer.round.options
+    model, name, follows = writer.model, table.name, "follow" in writer.round.options
+    masks = model.list_inherited_masks(table) if follows else dict(table.masks)
     is_sent_early = writer.round.takes_new_tables and writer.random.random() < 0.4
     new = back_up(writer, table, writer.new_name("new" if is_sent_early else UNSENT))
     model.tables.remove(new)
