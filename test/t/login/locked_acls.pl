@@ -38,7 +38,7 @@ sub denied
 	my $log = PostgreSQL::Test::Utils::slurp_file($locked->file('log'), $offset);
 
 	# A list of transactions also leaves out those of the tests that have used this broker before.
-	return grep { !/Group:|TransactionalId:LITERAL:(?!\Q$prefix\E\.)pg\./ }
+	return grep { !/Group:|= DESCRIBE .* TransactionalId:LITERAL:(?!\Q$prefix\E\.)/ }
 	  $log =~ /Principal = (User:\S+ is Denied operation = \S+ .* on resource = \S+)/g;
 }
 
