@@ -70,6 +70,7 @@
 ##                           (test/bench/README.md)
 ##   make bench-short        the same in five minutes, with one round and smaller sizes
 ##   make peers              measures it beside Debezium and Flink CDC, and a relay beside a bare subscription (an hour)
+##   make headline           measures the headline figures and the sizing table, also beside the last release (an hour)
 ##   make figures            writes the last results of these into the pages and charts that show them
 ##
 ## Generated files
@@ -84,7 +85,7 @@
 ONE_TEST = $(patsubst test/unit/%.c,%,$(wildcard test/unit/test_*.c))
 OWN_GOALS = check check-more check-all times quick lint cassert updates stored-records demo deb dist bench bounds \
 	matrix packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs \
-	simulate indent bench-short peers figures connectors frameworks applications neighbours citus \
+	simulate indent bench-short peers headline figures connectors frameworks applications neighbours citus \
 	container demo-relay old-libcurl relayed-scenarios operated-relay night year schema site help $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
@@ -234,6 +235,9 @@ bench-short:
 peers:
 	@test/install peers && test/bench/run peers peers_latency peers_pgbench relay relay_stream && \
 		test/bench/run --rounds 1 relay_copy relay_unstored relay_reads relay_tables relay_keyless relay_partitions
+
+headline:
+	@test/install peers && test/bench/run peers peers_pgbench latency distance relay cpu release
 
 figures:
 	@test/bench/publish

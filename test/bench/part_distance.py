@@ -5,6 +5,7 @@ and it is committed. So a row that commits at any moment of a checkpoint is visi
 
 Also the rate of a snapshot with such a broker, alone and beside a stream of commits, and that of librdkafka alone.
 """
+import functools
 import subprocess
 from typing import Any
 
@@ -25,6 +26,7 @@ SNAPSHOT_PARTITIONS = {"1 partition": 1, "4 partitions": 4}
 BUSY_RATE = 1000  # commits a second
 
 
+@functools.cache
 def start_proxy() -> Proxy:
     """The broker's second listener advertises the proxy's port."""
     with open(servers.dir + "/broker/server.properties") as file:

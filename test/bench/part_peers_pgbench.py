@@ -48,11 +48,11 @@ def measure_relay(receiver: Receiver, name: str, records: int) -> dict[str, floa
                               earlier={pid: process_cpu(pid) for pid in receiver.list_pids()})
 
 
-def measure_stored(receiver: Receiver, name: str, records: int) -> dict[str, float]:
+def measure_relay_alone(receiver: Receiver, name: str, records: int, store: bool) -> dict[str, float]:
     with database(name):
         set_up("tpcb", records)
         create_topics(name)
-        with receiver.relay(name):
+        with receiver.relay(name, store=store):
             receiver.disable(RELAY)
             load("tpcb", records)
             return measure_relay(receiver, name, records)
@@ -82,7 +82,7 @@ def measure_round(receiver, peers, records, number):
                 peer.close()
             note(f"round {number + 1}: relays")
             found[UNSTORED] = measure_relay(receiver, relayed, records)
-    return found | {STORED: measure_stored(receiver, f"small_stored_{number}", records)}
+    return found | {STORED: measure_relay_alone(receiver, f"small_stored_{number}", records, store=True)}
 
 
 def measure(settings, results):

@@ -1,29 +1,47 @@
-"""A relay's latency beside Debezium's, on the same source, and what the relay costs the DDL of that source."""
+"""A relay's latency beside that of a pipeline in its source and Debezium's, and what a relay costs the source's DDL."""
 import statistics
 
-from commits import COLUMNS, RATE, TABLE, create_ticks, measure_latency, warm_broker_for_commits
+from commits import COLUMNS, TICKS, create_ticks, warm_broker_for_commits, warm_up
+from loads import QUIET, measure_load
 from peers import BROKER_WARM_UP_S, RUN_S, WARM_UP_S, Debezium
-from pipelines import database
+from pipelines import create_pipeline, database, drop_pipeline, worker_pid
 from relays import Receiver
-from results import compare_with, median_ratio
+from results import compare_with
 from servers import kafka, note, script, sql
 
 OTHER_TABLES = 2_000
 COMMANDS = 100
+DIRECT, UNSTORED, STORED = "a pipeline in the source", "a relay that stores nothing", "a relay that stores rows"
+
+
+def measure_quiet(name, list_pids, seconds, warm_up_s):
+    """The method is that of the part "latency" by load, so that the figures of both parts compare."""
+    warm_up(f"{name}.public.ticks", warm_up_s)
+    return measure_load(f"{name}.public.ticks", list_pids, QUIET, seconds)
+
+
+def measure_relay_latency(receiver, name, store, *seconds):
+    sql("TRUNCATE ticks")
+    kafka("create", f"{name}.public.ticks")
+    with receiver.relay(name, store=store):
+        return measure_quiet(name, receiver.list_pids, *seconds)
 
 
 def measure_latencies(settings, receiver, debezium, name):
     seconds = RUN_S * settings.scale, WARM_UP_S / 3 * settings.scale
     with database(name):
-        script(TABLE)
+        create_ticks()
         for prefix in (name, "dbz_" + name):
             kafka("create", prefix + ".public.ticks")
-        with receiver.relay(name):
-            found = {"a relay": measure_latency(name + ".public.ticks", receiver.list_pids, *seconds)}
+        create_pipeline(name, TICKS)
+        found = {DIRECT: measure_quiet(name, lambda: [worker_pid(name)], *seconds)}
+        drop_pipeline(name)
+        found[UNSTORED] = measure_relay_latency(receiver, "unstored_" + name, False, *seconds)
+        found[STORED] = measure_relay_latency(receiver, "stored_" + name, True, *seconds)
         sql("TRUNCATE ticks")
         debezium.prepare("dbz_" + name, "ticks", for_latency=True)
         with debezium.send("dbz_" + name, "ticks", "ticks", for_latency=True) as list_pids:
-            return found | {debezium.label: measure_latency(f"dbz_{name}.public.ticks", list_pids, *seconds)}
+            return found | {debezium.label: measure_quiet("dbz_" + name, list_pids, *seconds)}
 
 
 def time_commands():
@@ -55,11 +73,14 @@ def measure(settings, results):
     rounds = [measure_latencies(settings, receiver, debezium, f"relay_ticks_{number}")
               for number in range(settings.rounds)]
     debezium.close()
-    results.table("latency", f"From COMMIT at the source to the consumer, at {RATE} commits a second",
-                  compare_with(debezium.label, rounds, "p50_ms"),
-                  [*COLUMNS[:3], ("median / Debezium's", "p50_ms_ratio", "{:.2f}")])
-    results.at_most(f"a relay's median latency at {RATE} commits a second / a tuned Debezium's",
-                    median_ratio(rounds, ("a relay", "p50_ms"), (debezium.label, "p50_ms")), 1.5)
+    found, direct = compare_with(debezium.label, rounds, "p50_ms"), compare_with(DIRECT, rounds, "p50_ms")
+    found = {label: found[label] | {"exact": found[label]["exact"] and direct[label]["exact"],
+                                    "direct_ratio": direct[label]["p50_ms_ratio"]} for label in (UNSTORED, STORED)}
+    results.table("latency", f"From INSERT at the source to the consumer, at {QUIET.commits} commits a second", found,
+                  [*COLUMNS[:3], (f"median / that of {DIRECT}", "direct_ratio", "{:.2f}"),
+                   ("median / Debezium's", "p50_ms_ratio", "{:.2f}")])
+    results.at_most(f"a relay's median latency at {QUIET.commits} commits a second / a tuned Debezium's",
+                    max(row["p50_ms_ratio"] for row in found.values()), 1.5)
     note("DDL")
     results.table("ddl", "Milliseconds of a command at the source",
                   measure_ddl(receiver, 10) | measure_ddl(receiver, settings.scaled(OTHER_TABLES)),

@@ -16,12 +16,11 @@ from part_relay_unstored import AWAIT, Run, Ticks
 from peers import BULK_CODEC
 from pipelines import check_records, create_pipeline, create_server
 from proxy import Proxy
-from relays import Receiver, create_relay, source, timed
+from relays import RELEASE, Receiver, create_relay, source, timed
 from results import Results, median_ratio, medians_by_label
 from servers import free_port, kafka, note, output, script, servers, sql, wait_until
 from usage import Meter
 
-RELEASE = "1.6"
 OURS, THEIRS = "this version", f"version {RELEASE}"
 UUID_ROWS = 600_000
 SMALL_TABLES = 500
