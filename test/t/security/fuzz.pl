@@ -87,6 +87,7 @@ my %values = (
 	'"char"' => sub { one_of(map { qq('$_'::"char") } '', 'f', 'x') },
 	'kafka.relay_doubt_kind' => sub { one_of("'refill'", "'none'") },
 	oid => sub { one_of('0', '1417', '1418', '4294967295') },
+	'oid[]' => sub { one_of(map { "'$_'::oid[]" } '{}', '{0}', '{NULL}', '{{1417},{4294967295}}') },
 	cstring => sub { "'" . random_json(0) . "'" });
 
 foreach my $type (qw(kafka.pipeline kafka.relay_heir kafka.relay_supply kafka.relay_table))
