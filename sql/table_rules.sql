@@ -126,7 +126,10 @@ DROP PUBLICATION ruled;
 DROP TABLE pay_2, pay_5, pay_6;
 
 -- The rows of CREATE TABLE AS go by the rule too. A waiting table can get options of its own.
+-- The hint of this warning depends on the version of PostgreSQL.
+\set VERBOSITY terse
 CREATE PUBLICATION ruled FOR ALL TABLES WITH (publish = 'insert');
+\set VERBOSITY default
 CALL kafka.create_pipeline('regress_ta', 'kafka', publication => 'ruled',
 	options => replace(:'options', '_tp', '_ta')::jsonb);
 CREATE TABLE pay_7 AS SELECT 7 AS id, '4717' AS card_number;
