@@ -88,8 +88,9 @@ sub run_pg_upgrade
 	my ($old, $name, $configuration) = @_;
 	my $old_programs = find_programs($old);
 	my ($new, $programs) = make_successor($old, $name, $configuration);
+	my @no_sync = $new->pg_version >= 15 ? '--no-sync' : ();
 
-	run_program("$programs/pg_upgrade", '--no-sync', '-d', $old->data_dir, '-D', $new->data_dir, '-b', $old_programs,
+	run_program("$programs/pg_upgrade", @no_sync, '-d', $old->data_dir, '-D', $new->data_dir, '-b', $old_programs,
 		'-B', $programs, '-s', $old->host, '-p', $old->port, '-P', $old->port, '-U', scalar getpwuid $<);
 	$new->start;
 	return $new;
