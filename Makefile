@@ -95,8 +95,8 @@ uninstall-documents:
 # The library has the script that a relay runs at its source, as a string for each line.
 src/relay/source.o: src/relay/source.inc
 src/relay/source.inc: $(patsubst %,src/relay/at_source/%.sql,\
-		settings schema messages types publishing identities siblings tables survey ranges commands triggers notes \
-		rights)
+		settings schema messages types publishing identities siblings tables survey ranges commands retention \
+		triggers notes rights)
 	sed -e 's/[\\"?]/\\&/g' -e 's/.*/"&\\n",/' $^ >$@
 
 $(OBJS): Makefile

@@ -1019,6 +1019,67 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_finish_heir(integer, pg_lsn, bigint) IS 'internal: gives a pipeline its position';
 
+CREATE OR REPLACE FUNCTION kafka.relay_follow(message jsonb) RETURNS void LANGUAGE plpgsql
+SET search_path = pg_catalog, pg_temp SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC
+SET lc_monetary = 'C' SET standard_conforming_strings = on SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET array_nulls = on SET xmloption = content SET default_table_access_method = heap
+SET exit_on_error = off SET plpgsql.extra_errors = none AS $$
+DECLARE
+	version text := coalesce(message ->> 'version', '1.4');
+	received jsonb;
+	is_outdated boolean;
+BEGIN
+	IF (SELECT CASE WHEN version !~ '^\d{1,4}(\.\d{1,4})+$' THEN true
+			ELSE string_to_array(version, '.')::integer[] > string_to_array(extversion, '.')::integer[] END
+		FROM pg_extension WHERE extname = 'transactional_kafka')
+	THEN
+		RAISE 'the source has sent a message of version %, which this relay does not know', version
+			USING ERRCODE = 'feature_not_supported', DETAIL = 'The source keeps all changes from this message on.',
+			HINT = format('Install version %s on the relay, and run ALTER EXTENSION transactional_kafka UPDATE.',
+				version);
+	END IF;
+	IF message ? 'heartbeat' THEN
+		PERFORM kafka.relay_follow_heartbeat(message);
+		RETURN;
+	ELSIF message ? 'returned' THEN
+		-- The table's next description has the new membership, which must raise no doubt.
+		UPDATE kafka.relay_table
+		SET description = description || jsonb_build_object('membership', r.membership),
+			trusted_membership = CASE trusted_membership WHEN r.former THEN r.membership ELSE trusted_membership END
+		FROM jsonb_to_record(message -> 'returned') r (oid oid, former oid, membership bigint)
+		WHERE source_oid = r.oid AND (description ->> 'membership')::oid = r.former;
+		RETURN;
+	END IF;
+	PERFORM kafka.relay_follow_extensions(message -> 'descriptions');
+	is_outdated := kafka.relay_is_outdated(message);
+	FOR received IN SELECT jsonb_array_elements(message -> 'descriptions') LOOP
+		IF received ->> 'is' = 'type' THEN
+			CONTINUE WHEN message @> '{"late": true}' AND kafka.relay_is_held_back(message #> '{descriptions, -1}');
+			PERFORM kafka.relay_follow_type(received);
+		ELSE
+			IF message ? 'unlocked' THEN
+				received := kafka.relay_take_schema(received, is_outdated);
+			END IF;
+			IF received ? 'repeatable' THEN
+				received := kafka.relay_take_reliable(received, is_outdated);
+			END IF;
+			PERFORM kafka.relay_follow_table(received, message @> '{"late": true}') WHERE received IS NOT NULL;
+		END IF;
+	END LOOP;
+	IF NOT message ? 'descriptions' THEN
+		PERFORM kafka.relay_follow_unwanted(message) WHERE message ? 'unwanted';
+		PERFORM kafka.relay_follow_drops(
+			ARRAY(SELECT "table" FROM kafka.relay_table
+				WHERE source_oid = ANY (ARRAY(
+					SELECT jsonb_array_elements_text(nullif(message -> 'dropped_tables', 'null'))::oid))),
+			ARRAY(SELECT type FROM kafka.relay_type
+				WHERE source_oid = ANY (ARRAY(
+					SELECT jsonb_array_elements_text(nullif(message -> 'dropped_types', 'null'))::oid))));
+	END IF;
+	PERFORM kafka.relay_note(0);
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow(jsonb) IS 'internal: acts on a message of the source';
+
 CREATE OR REPLACE FUNCTION kafka.relay_follow_relation(relation jsonb, catalog jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -556,6 +556,17 @@ tk_added_or_dropped_tables(const AlterPublicationStmt * stmt)
 #endif
 }
 
+/* Is this ALTER PUBLICATION ... DROP? */
+static inline bool
+tk_drops_from_publication(const AlterPublicationStmt *stmt)
+{
+#if PG_VERSION_NUM >= 150000
+	return stmt->action == AP_DropObjects;
+#else
+	return stmt->tableAction == DEFELEM_DROP;
+#endif
+}
+
 /* Returns all tables of a publication FOR ALL TABLES, as a List of OIDs. */
 static inline List *
 tk_all_tables(const Publication *publication)

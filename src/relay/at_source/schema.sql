@@ -103,4 +103,10 @@ BEGIN
 		WHEN (NEW.body @> '{"late": false, "descriptions": [{"awaits_identity": true}]}')
 		EXECUTE FUNCTION kafka_relay_NAME.give_at_commit();
 	END IF;
+	IF NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = 'kafka_relay_NAME.message'::regclass AND tgname = 'aside')
+	THEN
+		CREATE CONSTRAINT TRIGGER aside AFTER INSERT ON kafka_relay_NAME.message INITIALLY DEFERRED FOR EACH ROW
+		WHEN (NEW.body ? 'set_aside') EXECUTE FUNCTION kafka_relay_NAME.return_at_commit();
+		ALTER TABLE kafka_relay_NAME.message ENABLE ALWAYS TRIGGER aside;
+	END IF;
 END $$;

@@ -203,6 +203,12 @@ BEGIN
 	ELSIF tg_event = 'ddl_command_start' THEN
 		PERFORM kafka_relay_NAME.count_command(callers);
 		PERFORM kafka_relay_NAME.release_indexes(callers);
+	ELSIF tg_tag IN ('ALTER TABLE', 'DROP INDEX') AND kafka_relay_NAME.is_retention(callers) THEN
+		-- The commands after the DETACH must not publish the table again.  The commit describes what they have done.
+		IF tg_event = 'ddl_command_end' AND strpos(callers, ' DETACH PARTITION ') > 0 THEN
+			PERFORM kafka_relay_NAME.follow_command(callers);
+			PERFORM kafka_relay_NAME.set_aside(callers);
+		END IF;
 	ELSIF tg_event = 'sql_drop' AND tg_tag = 'ALTER PUBLICATION' THEN
 		PERFORM kafka_relay_NAME.follow_publication();
 	ELSIF tg_event = 'sql_drop' THEN

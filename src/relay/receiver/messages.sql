@@ -51,6 +51,14 @@ BEGIN
 	IF message ? 'heartbeat' THEN
 		PERFORM kafka.relay_follow_heartbeat(message);
 		RETURN;
+	ELSIF message ? 'returned' THEN
+		-- The table's next description has the new membership, which must raise no doubt.
+		UPDATE kafka.relay_table
+		SET description = description || jsonb_build_object('membership', r.membership),
+			trusted_membership = CASE trusted_membership WHEN r.former THEN r.membership ELSE trusted_membership END
+		FROM jsonb_to_record(message -> 'returned') r (oid oid, former oid, membership bigint)
+		WHERE source_oid = r.oid AND (description ->> 'membership')::oid = r.former;
+		RETURN;
 	END IF;
 	PERFORM kafka.relay_follow_extensions(message -> 'descriptions');
 	is_outdated := kafka.relay_is_outdated(message);

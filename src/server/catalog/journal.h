@@ -31,6 +31,7 @@ typedef enum TkNoteKind
 
 	/* These last until the end of the transaction. */
 	TK_NOTE_ANY_DROP,			/* something is dropped that concerns the event trigger */
+	TK_NOTE_DETACHED,			/* a partition has been detached */
 	TK_NOTE_FOLLOWED,			/* the pipelines have followed a touched table; payload: TkTouched */
 	TK_NOTE_REDEFINED,			/* the pipeline "other" wants other tables; payload: its earlier options */
 	TK_NOTE_MATCHED,			/* a table joins it by its patterns */

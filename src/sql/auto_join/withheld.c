@@ -412,6 +412,7 @@ tk_release_detached(void)
 		if (get_partition_ancestors(relid) != NIL)
 			continue;
 		tk_take_note(lfirst(each));
+		tk_note(TK_NOTE_DETACHED, relid, InvalidOid, NULL);
 		tk_begin_section(&saved);
 		foreach(lc, tk_definitions_at_home())
 		{

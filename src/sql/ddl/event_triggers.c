@@ -80,17 +80,6 @@ list_rows(TkStatement *find)
 	return rows;
 }
 
-static bool
-is_own_publication(const TkDefinition *d, const char *publication)
-{
-	for (int i = 0; d->publication == NULL && i < TK_OPERATIONS; i++)
-	{
-		if (strcmp(publication, tk_owned_publication(d->pipeline_id, i)) == 0)
-			return true;
-	}
-	return false;
-}
-
 /*
  * Raises an error if a table leaves a pipeline's own publications, unless the
  * table itself is dropped.  This happens by ALTER PUBLICATION, and by DROP
@@ -145,11 +134,11 @@ follow_dropped_object(const TkDefinition *d, const TkRow *object)
 	const char *name = tk_get_text(object, "publication");
 
 	if ((strcmp(type, "server") == 0 && oid == d->server) ||
-		(strcmp(type, "publication") == 0 && (oid == d->publication_oid || is_own_publication(d, name))))
+		(strcmp(type, "publication") == 0 && (oid == d->publication_oid || tk_is_own_publication(d, name))))
 		refuse_drop(d, object);
 	if (!OidIsValid(member) || !OidIsValid(get_publication_oid(name, true)))
 		return;
-	if (is_own_publication(d, name))
+	if (tk_is_own_publication(d, name))
 		check_published_table(d, member, name);
 	else if (strcmp(type, "publication excluded relation") == 0 && get_publication_oid(name, true) == d->publication_oid)
 		tk_copy_returned(d, member);
@@ -346,7 +335,7 @@ tk_on_uninstall(PG_FUNCTION_ARGS)
 static void
 check_own_publication(const TkDefinition *d, const char *publication)
 {
-	if (is_own_publication(d, publication))
+	if (tk_is_own_publication(d, publication))
 		ereport(ERROR,
 				(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),
 				 errmsg("cannot alter publication \"%s\", which belongs to pipeline \"%s\"", publication, d->name),
@@ -371,7 +360,7 @@ check_publication_names(const char *renamed)
 	{
 		const TkDefinition *d = (const TkDefinition *) lfirst(lc);
 
-		if (!d->dropping && (is_own_publication(d, renamed) ||
+		if (!d->dropping && (tk_is_own_publication(d, renamed) ||
 							 (has_publication(d, renamed) && tk_is_at_home(d->pipeline_id))))
 			ereport(ERROR,
 					(errcode(ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST),

@@ -58,6 +58,7 @@
 #include "sql/api/restored.h"
 #include "sql/auto_join/identities.h"
 #include "sql/auto_join/own_identity.h"
+#include "sql/auto_join/retention.h"
 #include "sql/auto_join/swaps.h"
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/unpublishing.h"
@@ -322,7 +323,7 @@ process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree, Proce
 	TkStartTriggers triggers = {.then = describe_before,.arg = &command};
 	NodeTag		outer = running;
 
-	if (tk_skips_refresh(stmt))
+	if (tk_skips_refresh(stmt) || (context != PROCESS_UTILITY_TOPLEVEL && tk_keeps_detached(stmt)))
 		return;
 	tk_guard_allowed_topics(stmt);
 	tk_note_utility(stmt);

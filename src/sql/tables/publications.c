@@ -233,3 +233,14 @@ tk_has_fitting_identity(const TkMembership *membership, Oid leaf)
 	RelationClose(rel);
 	return fits;
 }
+
+bool
+tk_is_own_publication(const TkDefinition *d, const char *publication)
+{
+	for (int i = 0; d->publication == NULL && i < TK_OPERATIONS; i++)
+	{
+		if (strcmp(publication, tk_owned_publication(d->pipeline_id, i)) == 0)
+			return true;
+	}
+	return false;
+}

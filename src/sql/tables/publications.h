@@ -12,6 +12,9 @@
 
 #include "server/catalog/catalog.h"
 
+/* Is this the name of one of the publications that the pipeline has created? */
+extern bool tk_is_own_publication(const TkDefinition *d, const char *publication);
+
 /* Makes the publication go with the extension. */
 extern void tk_publication_belongs_to_extension(const char *publication);
 

@@ -1,0 +1,152 @@
+# From version 5.1 on, the retention of the real pg_partman drops a detached partition from each publication. That must
+# neither fail nor lose a change, whether the publication is a relay's or a pipeline's.
+use strict;
+use warnings;
+
+use ManagedSource;
+use PostgreSQL::Test::Utils qw(slurp_file);
+use Test::More;
+use TransactionalKafka;
+
+chomp(my $shared = qx(pg_config --sharedir));
+my ($control) = grep { -e } map { "$_$shared/extension/pg_partman.control" } $ENV{TK_STAGE}, '';
+
+plan skip_all => 'it needs pg_partman 5.1 or later, which test/install gets only for the PostgreSQL of Debian'
+  if !$control || slurp_file($control) =~ /^default_version = '(?:4|5\.0)/m;
+
+# The partitions events_p0 to events_p90 have one row each, whose id is their lower bound.
+sub create_events
+{
+	my ($node) = @_;
+
+	$node->safe_psql('postgres', <<'SQL');
+CREATE ROLE app LOGIN;
+ALTER DATABASE postgres OWNER TO app;
+CREATE SCHEMA archive AUTHORIZATION app;
+CREATE SCHEMA partman AUTHORIZATION app;
+CREATE EXTENSION pg_partman SCHEMA partman;
+GRANT ALL ON ALL TABLES IN SCHEMA partman TO app;
+SET ROLE app;
+CREATE TABLE events (id int PRIMARY KEY, what text) PARTITION BY RANGE (id);
+SELECT partman.create_parent('public.events', 'id', p_interval => '10', p_premake => 9);
+INSERT INTO events SELECT generate_series(0, 90, 10);
+SQL
+	return;
+}
+
+# Lets the maintenance detach the partitions up to this lower bound. Returns the error, if there is one.
+sub retire
+{
+	my ($node, $bound, %o) = @_;
+	my %settings = (schema => 'NULL', keep_index => 'true', keep_table => 'true', %{ $o{settings} // {} });
+	my $settings = join ', ', map { "retention_$_ = $settings{$_}" } sort keys %settings;
+
+	return try_sql($node, <<"SQL");
+BEGIN;
+SET LOCAL client_min_messages = error;
+SET LOCAL ROLE @{[ $o{role} // 'app' ]};
+UPDATE partman.part_config SET retention = 80 - $bound, $settings;
+SELECT partman.run_maintenance();
+@{[ $o{then} // '' ]};
+COMMIT;
+SQL
+}
+
+sub list_operations { my ($topic) = @_; return join '', map { / ([rcud]) / } list_changes($topic); }
+
+sub list_warnings
+{
+	my ($node) = @_;
+
+	return query($node, q(SELECT string_agg("table" || ' ' || kind, ', ' ORDER BY "table"::text, kind)
+		FROM kafka.warnings WHERE kind <> 'partition_removed'));
+}
+
+# A pipeline in the server
+{
+	my $node = new_node('main');
+
+	create_server($node);
+	create_events($node);
+	create_pipeline($node, 'retained', options => { include => 'public\..*' });
+	is(retire($node, 0), '', "the application's role retires a partition that joins a pipeline");
+	is(retire($node, 10, role => 'NONE'), '', 'a superuser retires such a partition');
+	settle($node, 'retained');
+	query($node, q(UPDATE events_p0 SET what = 'late'));
+	settle($node, 'retained');
+	is(list_operations('retained.public.events_p0'), 'ru', 'the pipeline sends the table as after any other DETACH');
+	is(list_warnings($node), '', 'the retired tables have no warning');
+
+	my $own = query($node, 'SELECT min(pubname) FROM pg_publication');
+
+	like(try_sql($node, "DO \$\$ BEGIN ALTER PUBLICATION $own DROP TABLE events_p0; END \$\$"),
+		qr/ERROR: .*pipeline "retained"/, "a later transaction can't take the table out of the pipeline's publication");
+	like(try_sql($node, "BEGIN; ALTER TABLE events DETACH PARTITION events_p20;
+		ALTER PUBLICATION $own DROP TABLE events_p20"),
+		qr/ERROR: .*pipeline "retained"/, 'a command that the user has typed is refused, and not skipped');
+	query($node, 'CREATE PUBLICATION theirs FOR TABLE events_p20');
+	is(retire($node, 20, role => 'NONE'), '', "a superuser retires a partition that is in a user's publication too");
+	is(query($node, q(SELECT count(*) FROM pg_publication_tables WHERE pubname = 'theirs')),
+		0, "the table has left the user's publication");
+	$node->stop;
+}
+
+# Two relays of one source, of which one stores no rows
+my $source = new_node('source', "shared_preload_libraries = ''");
+my %relays = map { $_ => new_relay($_) } qw(kept passed);
+
+create_events($source);
+foreach my $name (sort keys %relays)
+{
+	my $store = $name eq 'kept' ? 'true' : 'false';
+
+	create_relay($relays{$name}, $name, $source, qq(include => 'public\\..*', options => '{"store": $store}'));
+	create_pipeline($relays{$name}, "retention_$name", options => { include => '(public|archive)\..*' });
+}
+
+sub await_relays
+{
+	foreach my $name (sort keys %relays)
+	{
+		catch_up($relays{$name});
+		settle($relays{$name}, "retention_$name");
+	}
+	return;
+}
+
+sub ask_relays { my ($sql) = @_; return [ map { query($relays{$_}, $sql) } sort keys %relays ]; }
+
+await_relays();
+my $count_doubts = 'SELECT sum(doubts) FROM kafka.relay_table';
+my $doubts       = ask_relays($count_doubts);
+
+is(retire($source, 10), '', "the application's role retires two partitions at a relay's source");
+is(retire($source, 20, role => 'NONE'), '', 'a superuser retires a partition there');
+is(retire($source, 30, settings => { schema => q('archive') }), '', 'a partition moves to a schema of archives');
+await_relays();
+is_deeply(ask_relays($count_doubts), $doubts, 'no copy is in doubt, so no relay compares one with the source');
+
+my @retired = qw(public.events_p0 public.events_p10 public.events_p20 archive.events_p30);
+
+query($source, "UPDATE $_ SET what = 'late'") foreach @retired;
+await_relays();
+foreach my $name (sort keys %relays)
+{
+	is(list_operations("retention_$name.$_"), 'ru', "$name: $_ is sent as after any other DETACH") foreach @retired;
+	is(list_warnings($relays{$name}), '', "$name: the retired tables have no warning");
+}
+
+is(retire($source, 40, settings => { keep_index => 'false' }), '', 'a retired partition loses its primary key');
+is(try_sql($source, 'UPDATE events_p40 SET what = NULL'), '', 'the table without a key stays writable');
+is(retire($source, 50, settings => { keep_table => 'false' }), '', 'a retired partition is dropped');
+is(retire($source, 60, then => 'DROP TABLE events_p60'), '', "the maintenance's transaction drops the retired table");
+is(retire($source, 70, then => q(UPDATE events_p70 SET what = 'unseen')), '', 'that transaction writes to the table');
+await_relays();
+is(query($relays{kept}, 'SELECT what FROM events_p70'), 'unseen', 'a comparison brings that write to the copy');
+is_deeply(fold_topic("retention_$_.public.events_p70"), ['{"id":70,"what":"unseen"}'], "$_: the topic has that write")
+  foreach sort keys %relays;
+is_deeply(ask_relays(q(SELECT to_regclass('events_p50'), to_regclass('events_p60'))),
+	[ '|', '|' ], 'the dropped tables have no copies');
+unlike(slurp_file($source->logfile), qr/LOG: +kafka_relay_\w+ could not describe/, 'no trigger has failed');
+
+done_testing();
