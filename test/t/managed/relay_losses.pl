@@ -1,6 +1,6 @@
 # A relay with "confirm": "kafka" loses its data directory again and again, under load: at each step of a checkpoint and
 # of its successor's start, while Kafka is down, and during snapshots. Each change reaches Kafka once and in the order
-# of the commits, which a slot of test_decoding tells.
+# of the commits, which a slot of test_decoding tells. The short tier has only the steps around Kafka's commit.
 use strict;
 use warnings;
 
@@ -8,6 +8,7 @@ use IPC::Run ();
 use ManagedSource;
 use PostgreSQL::Test::Utils;
 use Test::More;
+use Tier qw(by_tier);
 use TransactionalKafka;
 
 my $broker = start_broker('own');
@@ -97,9 +98,12 @@ query($source, q(SELECT pg_create_logical_replication_slot('oracle', 'test_decod
 my $load = IPC::Run::start([ qw(pgbench -n -c 3 -R 40 -T 3600 -f), $script, $source->connstr('postgres') ],
 	'>&', \my $output);
 
-foreach my $point (qw(transaction-decoded after-begin after-append checkpoint-triggered after-progress-append
-	after-flush before-prepare-commit after-prepare-commit before-kafka-commit after-kafka-commit after-slot-confirm
-	relay-change-passed relay-position-stored))
+my @steps = qw(transaction-decoded after-begin after-append checkpoint-triggered after-progress-append
+  after-flush before-prepare-commit after-prepare-commit before-kafka-commit after-kafka-commit after-slot-confirm
+  relay-change-passed relay-position-stored);
+my @first_steps = qw(after-init-transactions after-start-record after-kafka-commit);
+
+foreach my $point (by_tier([ grep { /kafka-commit/ } @steps ], \@steps)->@*)
 {
 	set_failpoint($relay, "$point:wait");
 	await_failpoint($point);
@@ -107,7 +111,7 @@ foreach my $point (qw(transaction-decoded after-begin after-append checkpoint-tr
 	replace_relay();
 	has_no_warning("at $point");
 }
-foreach my $point (qw(after-init-transactions after-start-record after-kafka-commit))
+foreach my $point (by_tier([ grep { /kafka-commit/ } @first_steps ], \@first_steps)->@*)
 {
 	replace_relay($point);
 	await_failpoint($point);
@@ -118,7 +122,7 @@ has_no_warning('of successors at their start');
 $broker->stop;
 relay_becomes($relay, qr/^running\|the source keeps its WAL until pipeline "rl" has committed it in Kafka/,
 	'the relay says why the source keeps its WAL');
-replace_relay() foreach 1 .. 2;
+replace_relay() foreach 1 .. by_tier(1, 2);
 $broker->start;
 has_no_warning('while Kafka was down');
 
@@ -139,7 +143,7 @@ foreach my $case ([qw(stored_large snapshot-chunk)], [qw(passed_large relay-supp
 }
 $load->kill_kill;
 wait_until { !query($source, q(SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbench')) } 'the end';
-cmp_ok($losses, '>=', 20, 'the relay was lost often');
+cmp_ok($losses, '>=', by_tier(7, 20), 'the relay was lost often');
 has_copies($relay, $source, 'the stored copies equal their tables', 'stored');
 
 my $decoded = query($source, q(SELECT data FROM pg_logical_slot_get_changes('oracle', NULL, NULL)));
