@@ -96,7 +96,7 @@ uninstall-documents:
 src/relay/source.o: src/relay/source.inc
 src/relay/source.inc: $(patsubst %,src/relay/at_source/%.sql,\
 		settings schema messages types publishing identities siblings tables survey ranges commands retention \
-		triggers notes rights)
+		excluded triggers notes rights)
 	sed -e 's/[\\"?]/\\&/g' -e 's/.*/"&\\n",/' $^ >$@
 
 $(OBJS): Makefile

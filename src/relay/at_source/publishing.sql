@@ -43,6 +43,7 @@ BEGIN
 		RETURN kafka_relay_NAME.is_wanted((SELECT inhparent FROM pg_inherits WHERE inhrelid = relid), sticky);
 	END IF;
 	RETURN t.relkind <> 'f' AND t.relpersistence = 'p' AND kafka_relay_NAME.matches(t.nspname || '.' || t.relname)
+		AND kafka_relay_NAME.find_excluded_root(relid, t.relname) IS NULL
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = relid AND deptype = 'e');
 END $$;
 

@@ -102,6 +102,8 @@ BEGIN
 		RETURN;
 	END IF;
 
+	PERFORM kafka_relay_NAME.keep_detached_out(partrelid) FROM pg_partitioned_table
+	WHERE callers IS NOT NULL AND partrelid = ANY (relations);
 	PERFORM kafka_relay_NAME.forget_loans(r) FROM unnest(relations) r
 	WHERE CASE WHEN EXISTS (SELECT FROM kafka_relay_NAME.list_loans(r))
 		THEN kafka_relay_NAME.find_asked_identity(callers, r) = 'full' END;
@@ -149,7 +151,8 @@ BEGIN
 				AND EXISTS (SELECT FROM pg_class c WHERE c.oid = l.relation AND c.relkind = 'r' AND c.relreplident = 'i'
 					AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisreplident) OFFSET 0));
 	END IF;
-	PERFORM kafka_relay_NAME.forget_loans(t), kafka_relay_NAME.forget_identity(t) FROM unnest(tables) t;
+	PERFORM kafka_relay_NAME.forget_loans(t), kafka_relay_NAME.forget_identity(t), kafka_relay_NAME.forget_exclusion(t)
+	FROM unnest(tables) t;
 	PERFORM kafka_relay_NAME.announce_drops(tables, '{}');
 	PERFORM kafka_relay_NAME.announce(altered,
 		ARRAY(SELECT reltype FROM pg_class WHERE oid = ANY (altered) AND relkind = 'c'));

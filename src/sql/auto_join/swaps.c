@@ -225,14 +225,20 @@ warn_of_new_topic(const TkDefinition *d, const TkTouched *table)
 }
 
 /*
- * May the topic have keys of the table?  Not of a partition that one transaction detaches and drops: it joins for a
- * moment, but never gets its snapshot.
+ * May the topic have keys of the table?  Not of a partition that one transaction detaches and drops or renames: it
+ * has that topic for a moment, but the topic never gets the snapshot.
  */
 static bool
 has_sent_keys(const TkDefinition *d, const TkTouched *table)
 {
 	if (!table->dropped)
-		return tk_has_any_keys(d, table->relid);
+	{
+		bool		is_passing = tk_find_note(TK_NOTE_DETACHED, table->relid, InvalidOid) != NULL &&
+		tk_has_just_joined(d, table->relid) &&
+		tk_filter_oids(tk_sent_leaves_of(d, table->relid), tk_is_written_here) == NIL;
+
+		return is_passing ? tk_has_stale_keys(d, table->relid) : tk_has_any_keys(d, table->relid);
+	}
 	return (table->had_rows && (table->written || !tk_has_just_joined(d, table->relid))) ||
 		tk_has_stale_keys(d, table->relid);
 }

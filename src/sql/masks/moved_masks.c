@@ -29,6 +29,7 @@
 #include "server/table/column_masks.h"
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
+#include "sql/auto_join/wanted.h"
 #include "sql/masks/kept_hidden.h"
 #include "sql/masks/masked.h"
 #include "sql/masks/masked_topics.h"
@@ -234,9 +235,20 @@ follow_drops(void)
 	}
 }
 
+/* Has the pipeline kept the rows of this table's partitions to itself, or sent only the events in them? */
+static bool
+hides_partitions(const TkDefinition *d, Oid relid)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+
+	return get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE && !get_rel_relispartition(relid) &&
+		!d->routing.leaves && (tk_table_matches(d->patterns.exclude, relid) || (entry != NULL && entry->outbox));
+}
+
 /*
  * If a former ancestor has the option columns or where, a pattern must not add the detached table with all its columns
- * and rows.  Stores these options for the table, so that it stays out (auto_join/matching.c).
+ * and rows.  Stores these options for the table, so that it stays out (auto_join/matching.c).  A partition of an
+ * excluded table or of an outbox stays out too.
  */
 static void
 keep_selection(const TkDefinition *d, Oid relid, const List *above)
@@ -246,6 +258,9 @@ keep_selection(const TkDefinition *d, Oid relid, const List *above)
 
 	foreach(lc, tk_load_table_entries(d, above))
 		hidden = tk_merge_options(hidden, tk_pick_selection(lfirst(lc)));
+	if (JB_ROOT_COUNT(hidden) == 0 && tk_is_wanted_by_patterns(d, relid) &&
+		tk_filter_tables(d, above, hides_partitions) != NIL)
+		hidden = tk_make_unknown_selection();
 	if (JB_ROOT_COUNT(hidden) > 0 && d->publication == NULL && tk_published_operations(d, relid) == 0)
 		tk_store_selection_of_parent(d, relid, hidden);
 }

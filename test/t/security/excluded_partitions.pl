@@ -1,0 +1,69 @@
+# The rows of an excluded table or of an outbox stay out of Kafka when a partition is detached, although the patterns
+# match the partition's own name. The relay excludes logins, and its pipeline excludes cards.
+use strict;
+use warnings;
+
+use ManagedSource;
+use PostgreSQL::Test::Utils qw(slurp_file);
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+my $relay  = new_relay('relay');
+my @roots  = qw(cards logins outbox visits);
+
+query($source, <<'SQL' =~ s/@/$_/gr) foreach @roots;
+CREATE TABLE @ (id int PRIMARY KEY, aggregatetype text DEFAULT 'xp', aggregateid text DEFAULT 'k', type text,
+	payload text) PARTITION BY LIST (id);
+CREATE TABLE @_1 PARTITION OF @ FOR VALUES IN (1);
+CREATE TABLE @_2 PARTITION OF @ FOR VALUES IN (2);
+CREATE TABLE @_34 PARTITION OF @ FOR VALUES IN (3, 4) PARTITION BY LIST (id);
+CREATE TABLE @_3 PARTITION OF @_34 FOR VALUES IN (3);
+CREATE TABLE @_4 PARTITION OF @_34 FOR VALUES IN (4);
+INSERT INTO @ SELECT generate_series(1, 4);
+SQL
+create_relay($relay, 'xp', $source, q(include => 'public\..*', exclude => 'public\.logins'));
+create_pipeline($relay, 'xp',
+	options => { include => 'public\..*', exclude => 'public\.cards', tables => { outbox => { route => 'outbox' } } });
+
+sub list_tables
+{
+	my ($rows) = @_;
+
+	catch_up($relay);
+	return query($relay, qq(SELECT string_agg("table"::text, ' ' ORDER BY "table"::text COLLATE "C") FROM $rows));
+}
+
+# The last command describes each table, which a survey would otherwise do a little later.
+foreach my $root (@roots)
+{
+	query($source, s/@/$root/gr)
+	  foreach 'ALTER TABLE @ DETACH PARTITION @_1; CREATE TABLE @_new (LIKE @ INCLUDING ALL)',
+	  'ALTER TABLE @ DETACH PARTITION @_2 CONCURRENTLY', 'ALTER TABLE @_34 DETACH PARTITION @_3',
+	  'ALTER TABLE @ DETACH PARTITION @_34', 'ALTER TABLE @_34 DETACH PARTITION @_4',
+	  map { "ALTER TABLE \@_$_ ALTER id SET STATISTICS 10" } 1 .. 4, 34;
+}
+my $copied_logins = q(kafka.relay_tables WHERE "table"::text ~ 'logins');
+
+is(list_tables('kafka.pipeline_tables'),
+	'cards_new logins_new outbox outbox_new visits visits_1 visits_2 visits_3 visits_34 visits_4 visits_new',
+	'only new tables and the partitions of an ordinary sent table join');
+is(list_tables($copied_logins), 'logins_new', 'the relay copies no former partition of the table that it excludes');
+is(list_tables(q(kafka.warnings WHERE kind = 'not_sent' AND reason ~ 'detached from an excluded table')),
+	'cards_1 cards_2 cards_3 cards_34 cards_4 outbox_1 outbox_2 outbox_3 outbox_34 outbox_4',
+	'a warning names each table that the pipeline keeps out');
+
+query($relay, q(SELECT kafka.add_table('xp', 'cards_1')));
+is(scalar(() = consume_until('xp.public.cards_1', 1)), 1, 'add_table() sends such a table');
+query($relay, q(SELECT kafka.alter_pipeline('xp', '{"exclude": "public[.](cards.*|outbox_.*)"}')));
+is(list_tables(q(kafka.warnings WHERE kind = 'not_sent')), '', 'the warnings end when exclude has the partitions');
+
+query($source, 'ALTER TABLE logins_1 RENAME TO public_logins; DROP TABLE logins_2');
+is(list_tables($copied_logins), 'logins_new public_logins', 'a renamed table counts by its new name');
+is(query($source, q(SELECT count(*) FROM pg_proc WHERE proname ~ '^excluded_')), 4, "a dropped table's note is gone");
+query($relay, q(CALL kafka.alter_relay('xp', exclude => 'public\.cards.*')));
+is(list_tables($copied_logins), 'logins logins_3 logins_34 logins_4 logins_new public_logins',
+	'the former partitions come when their root is no longer excluded');
+unlike(slurp_file($source->logfile), qr/LOG: +kafka_relay_\w+ could not describe/, 'no trigger has failed');
+
+done_testing();
