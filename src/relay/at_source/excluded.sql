@@ -1,7 +1,11 @@
 -- excluded.sql
---	  Keeps the rows of an excluded table from the relay when a partition of that table is detached.
+--	  Keeps the rows of an excluded table from the relay while its partitions come and go.
 --
---	ALTER TABLE logins DETACH PARTITION logins_2025;	-- "include" is public\..*, and "exclude" is public\.logins
+--	CREATE TABLE logins_2027 (LIKE logins);		-- "include" is public\..*, and "exclude" is public\.logins
+--	ALTER TABLE logins ATTACH PARTITION logins_2027 ...;
+--	ALTER TABLE logins DETACH PARTITION logins_2025;
+--
+-- The new table is published under its own name, so the ATTACH takes it out of its publication.
 --
 -- A detached partition is a table of its own, and the patterns may want its name.  So it gets a note, and stays out
 -- until it is renamed, or until "exclude" no longer matches its former root.  Like a loan (publishing.sql), the note is
@@ -13,7 +17,7 @@ BEGIN
 END $$;
 
 -- Returns the name of the excluded table from which this table was detached, or NULL.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_excluded_root(relid oid, relname name) RETURNS text
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_former_root(relid oid, relname name) RETURNS text
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
 	note oid := to_regproc('kafka_relay_NAME.excluded_' || relid);
@@ -21,6 +25,21 @@ DECLARE
 BEGIN
 	RETURN CASE WHEN names ->> 'name' = relname AND kafka_relay_NAME.is_excluded(names ->> 'root')
 		THEN names ->> 'root' END;
+END $$;
+
+-- Returns the name by which the root of this partition or partitioned table is excluded, or NULL.  A root that has got
+-- such a name by a RENAME is still published, and doesn't count.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_excluded_root(relid oid) RETURNS text LANGUAGE plpgsql STABLE AS $$
+DECLARE
+	root oid := pg_partition_root(relid);
+	root_name text;
+BEGIN
+	IF root IS NULL OR (kafka_relay_NAME.find_membership(root)).id IS NOT NULL THEN
+		RETURN NULL;
+	END IF;
+	SELECT coalesce(kafka_relay_NAME.find_former_root(root, c.relname), n.nspname || '.' || c.relname) INTO root_name
+	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = root;
+	RETURN CASE WHEN kafka_relay_NAME.is_excluded(root_name) THEN root_name END;
 END $$;
 
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.forget_exclusion(relid oid) RETURNS void LANGUAGE plpgsql AS $$
@@ -46,17 +65,26 @@ BEGIN
 			WHERE attrelid = t AND NOT attisdropped AND age(xmin) <= 0 ORDER BY 1) END;
 END $$;
 
--- Notes the partitions that ALTER TABLE has detached from this table, if its root is excluded.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.keep_detached_out(parent oid) RETURNS void LANGUAGE plpgsql AS $$
+-- Takes the partitions of an excluded table out of the publications.  If a publication is locked, the partition keeps
+-- its copy, and so the survey tries again.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.unpublish_attached(tables oid[]) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	tables := ARRAY(SELECT t FROM unnest(tables) t WHERE (kafka_relay_NAME.find_membership(t)).id IS NOT NULL);
+	PERFORM kafka_relay_NAME.move_table(t, NULL) FROM unnest(tables) t;
+	PERFORM kafka_relay_NAME.unpublish(
+		ARRAY(SELECT t FROM unnest(tables) t WHERE (kafka_relay_NAME.find_membership(t)).id IS NULL));
+END $$;
+
+-- Follows an ALTER TABLE of a partitioned table, if its root is excluded.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_excluded(parent oid) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-	root text;
+	root text := kafka_relay_NAME.find_excluded_root(parent);
 	detached record;
 BEGIN
-	SELECT coalesce(kafka_relay_NAME.find_excluded_root(c.oid, c.relname), n.nspname || '.' || c.relname) INTO root
-	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = pg_partition_root(parent);
-	IF NOT kafka_relay_NAME.is_excluded(root) THEN
+	IF root IS NULL THEN
 		RETURN;
 	END IF;
+	PERFORM kafka_relay_NAME.unpublish_attached(kafka_relay_NAME.list_reachable(ARRAY[parent]));
 	FOR detached IN
 		SELECT c.oid, c.relname FROM kafka_relay_NAME.list_detached(parent) t, kafka_relay_NAME.read_class(t) c
 		WHERE kafka_relay_NAME.is_wanted(t)

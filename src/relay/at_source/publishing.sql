@@ -26,6 +26,7 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_reserved(schema name) RETURNS boo
 RETURN schema ~ '^(pg_|kafka_relay_|(kafka|information_schema|repack)$)';
 
 -- A partition counts by its root.  With "sticky" a table also counts if it is published, as after a rename.
+-- excluded.sql explains the exceptions for the partitions of an excluded table.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_wanted(relid oid, sticky boolean DEFAULT true) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 DECLARE
@@ -38,12 +39,12 @@ BEGIN
 	IF NOT FOUND THEN
 		RETURN false;
 	ELSIF sticky AND (kafka_relay_NAME.find_membership(relid)).id IS NOT NULL THEN
-		RETURN true;
+		RETURN NOT t.relispartition OR kafka_relay_NAME.find_excluded_root(relid) IS NULL;
 	ELSIF t.relispartition THEN
 		RETURN kafka_relay_NAME.is_wanted((SELECT inhparent FROM pg_inherits WHERE inhrelid = relid), sticky);
 	END IF;
 	RETURN t.relkind <> 'f' AND t.relpersistence = 'p' AND kafka_relay_NAME.matches(t.nspname || '.' || t.relname)
-		AND kafka_relay_NAME.find_excluded_root(relid, t.relname) IS NULL
+		AND kafka_relay_NAME.find_former_root(relid, t.relname) IS NULL
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = relid AND deptype = 'e');
 END $$;
 
@@ -269,13 +270,17 @@ BEGIN
 	END IF;
 END $$;
 
--- Takes the tables that the patterns no longer match out of the publications.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.unpublish_unmatched() RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-	tables oid[] := ARRAY(
-		SELECT oid FROM pg_class WHERE kafka_relay_NAME.is_wanted(oid) AND NOT kafka_relay_NAME.is_wanted(oid, false));
+-- Takes tables out of the publications, gives them their own replica identities back, and has their copies dropped.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.unpublish(tables oid[]) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
 	PERFORM kafka_relay_NAME.publish(t, NULL), kafka_relay_NAME.take_identity_back(t) FROM unnest(tables) t;
 	PERFORM kafka_relay_NAME.send(jsonb_build_object('dropped_tables', tables::bigint[], 'unwanted', true))
 	WHERE tables <> '{}';
+END $$;
+
+-- Takes the tables that the patterns no longer match out of the publications.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.unpublish_unmatched() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	PERFORM kafka_relay_NAME.unpublish(ARRAY(
+		SELECT oid FROM pg_class WHERE kafka_relay_NAME.is_wanted(oid) AND NOT kafka_relay_NAME.is_wanted(oid, false)));
 END $$;

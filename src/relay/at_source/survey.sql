@@ -85,6 +85,9 @@ BEGIN
 		PERFORM kafka_relay_NAME.announce('{}', ARRAY[id]);
 	ELSIF kind = 'type' THEN
 		PERFORM kafka_relay_NAME.announce_drops('{}', ARRAY[id]);
+	ELSIF (kafka_relay_NAME.find_membership(id)).id IS NOT NULL AND kafka_relay_NAME.find_excluded_root(id) IS NOT NULL
+	THEN
+		PERFORM kafka_relay_NAME.unpublish_attached(ARRAY[id]);
 	ELSIF NOT kafka_relay_NAME.is_wanted(id) THEN
 		PERFORM kafka_relay_NAME.send(jsonb_build_object('dropped_tables', ARRAY[id::bigint], 'unwanted', true));
 	ELSE

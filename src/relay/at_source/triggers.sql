@@ -102,7 +102,7 @@ BEGIN
 		RETURN;
 	END IF;
 
-	PERFORM kafka_relay_NAME.keep_detached_out(partrelid) FROM pg_partitioned_table
+	PERFORM kafka_relay_NAME.follow_excluded(partrelid) FROM pg_partitioned_table
 	WHERE callers IS NOT NULL AND partrelid = ANY (relations);
 	PERFORM kafka_relay_NAME.forget_loans(r) FROM unnest(relations) r
 	WHERE CASE WHEN EXISTS (SELECT FROM kafka_relay_NAME.list_loans(r))

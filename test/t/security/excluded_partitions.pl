@@ -1,4 +1,4 @@
-# The rows of an excluded table or of an outbox stay out of Kafka when a partition is detached, although the patterns
+# The rows of an excluded table or of an outbox stay out of Kafka when a partition comes or goes, although the patterns
 # match the partition's own name. The relay excludes logins, and its pipeline excludes cards.
 use strict;
 use warnings;
@@ -33,6 +33,24 @@ sub list_tables
 	catch_up($relay);
 	return query($relay, qq(SELECT string_agg("table"::text, ' ' ORDER BY "table"::text COLLATE "C") FROM $rows));
 }
+
+# pg_partman makes its partitions like this.
+query($source, <<'SQL' =~ s/@/$_/gr) foreach qw(cards logins);
+CREATE TABLE @_5 (LIKE @ INCLUDING ALL);
+ALTER TABLE @ ATTACH PARTITION @_5 FOR VALUES IN (5);
+INSERT INTO @ VALUES (5);
+SQL
+is(list_tables('kafka.pipeline_tables'), 'outbox visits', 'a table leaves when it is attached to an excluded one');
+is(list_tables('kafka.warnings'),        '',              'the attached table leaves without a warning');
+
+query($source, 'CREATE TABLE logins_6 (LIKE logins INCLUDING ALL)');
+catch_up($relay);
+migrate_unreported($source, 'ALTER TABLE logins ATTACH PARTITION logins_6 FOR VALUES IN (6)');
+wait_until { list_tables('kafka.relay_tables') !~ /logins/ } 'the survey';
+is(query($source, q(SELECT tablename FROM pg_publication_tables WHERE tablename ~ 'logins')),
+	'', 'the source publishes no such table, even after an ATTACH that no event trigger has reported');
+is(query($relay, q(SELECT topic FROM kafka.written_topic WHERE topic ~ 'cards|logins')), '', 'no topic has their rows');
+query($source, 'DROP TABLE logins_5, logins_6');
 
 # The last command describes each table, which a survey would otherwise do a little later.
 foreach my $root (@roots)
