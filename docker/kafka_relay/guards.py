@@ -103,6 +103,16 @@ def list_routing(options: Options) -> Options:
     return {name: options.get(name) for name in ROUTING} | {f"outbox.{n}": outbox.get(n) for n in OUTBOX_ROUTING}
 
 
+def list_guarded_by_rules(options: Options) -> Iterator[tuple[str, str, Any]]:
+    """Adds the topics and keys to what table_rules hide. After a lost volume all tables depend on their rules."""
+    yield from list_table_rule_hidings(options)
+    for rule in list_rules(options, "table_rules"):
+        given = rule.get("options") or {}
+        routing = {name: given.get(name) for name in ("topic", "key")} | list_routing(given)
+        yield from ((rule["pattern"], f'the option "{name}"', value) for name, value in routing.items()
+                    if value is not None)
+
+
 def object_to_table(table: str, before: State, after: State) -> Iterator[str]:
     old, new = before.tables[table], after.tables.get(table)
     if new is None:
@@ -132,8 +142,8 @@ def object_to_lost_rules(before: State, after: State) -> Iterator[str]:
     for pattern in list_hiding_patterns(before.options):
         if pattern not in list_hiding_patterns(after.options) and (pattern == ".*" or pattern not in used):
             yield f'"column_rules" no longer hides later columns that match "{pattern}"'
-    remaining = list(list_table_rule_hidings(after.options))
-    for pattern, what, value in list_table_rule_hidings(before.options):
+    remaining = list(list_guarded_by_rules(after.options))
+    for pattern, what, value in list_guarded_by_rules(before.options):
         if (pattern, what, value) not in remaining:
             yield f'"table_rules" no longer gives {what} to later tables that match "{pattern}"'
 

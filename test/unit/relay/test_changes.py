@@ -92,7 +92,13 @@ class GuardsTest(unittest.TestCase):
         self.before.options["table_rules"] = [{"pattern": "p", "options": {"mask": {"a": "omit"}, "topic": "x"}}]
         self.after.options["table_rules"] = [{"pattern": "p", "options": {"mask": {"b": "omit"}}}]
         self.assertEqual(self.list_objections(),
-                         ['"table_rules" no longer gives the mask of column "a" to later tables that match "p"'])
+                         ['"table_rules" no longer gives the mask of column "a" to later tables that match "p"',
+                          '"table_rules" no longer gives the option "topic" to later tables that match "p"'])
+
+    def test_a_table_rule_must_keep_its_route(self):
+        self.before.options["table_rules"] = [{"pattern": "p", "options": {"route": "outbox", "auto_delete": []}}]
+        self.assertEqual(self.list_objections(),
+                         ['"table_rules" no longer gives the option "route" to later tables that match "p"'])
 
     def test_an_outbox_must_keep_its_topics(self):
         self.after.table_options["t"] = {"outbox": {"topic": "other", "expand": True}}
