@@ -206,7 +206,10 @@ tk_make_warning_hint(const TkDefinition *d, const TkWarning *warning)
 	hint = propose_remedy(&subject);
 	if (strstr(hint, subject.dismissal) == NULL && (warning->hint == NULL || !strstr(warning->hint, TK_STORING_HINT)))
 		hint = tk_add_storing(d, warning->table, hint);
-	return warning->hint != NULL ? psprintf("%s Then %s", place_first_step(&subject, warning->hint), hint) : hint;
+	if (warning->hint == NULL)
+		return hint;
+	return psprintf(strstr(hint, TK_STORING_HINT) == hint ? "%s %s" : "%s Then %s",
+					place_first_step(&subject, warning->hint), hint);
 }
 
 static bool
