@@ -68,11 +68,22 @@ END $$;
 -- Takes the partitions of an excluded table out of the publications.  If a publication is locked, the partition keeps
 -- its copy, and so the survey tries again.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.unpublish_attached(tables oid[]) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	reader regrole := kafka_relay_NAME.reader();
+	relid regclass;
 BEGIN
 	tables := ARRAY(SELECT t FROM unnest(tables) t WHERE (kafka_relay_NAME.find_membership(t)).id IS NOT NULL);
 	PERFORM kafka_relay_NAME.move_table(t, NULL) FROM unnest(tables) t;
-	PERFORM kafka_relay_NAME.unpublish(
-		ARRAY(SELECT t FROM unnest(tables) t WHERE (kafka_relay_NAME.find_membership(t)).id IS NULL));
+	tables := ARRAY(SELECT t FROM unnest(tables) t WHERE (kafka_relay_NAME.find_membership(t)).id IS NULL);
+	PERFORM kafka_relay_NAME.unpublish(tables);
+
+	-- The relay's role has got SELECT when the table was published (rights.sql).
+	FOR relid IN
+		SELECT oid FROM pg_class WHERE oid = ANY (tables) AND pg_has_role(relowner, 'USAGE') AND relowner <> reader
+			AND NOT has_table_privilege(reader::oid, pg_partition_root(oid), 'SELECT')
+	LOOP
+		EXECUTE format('REVOKE SELECT ON %s FROM %s', relid, reader);
+	END LOOP;
 END $$;
 
 -- Follows an ALTER TABLE of a partitioned table, if its root is excluded.

@@ -151,6 +151,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 					AND (s.number IS NULL OR copy NOT IN (SELECT kafka.relay_list_supplied(p.pipeline_id))))
 				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
 		'cancelled', nullif(s.cancelled, false),
+		'held_back', nullif(root IS NULL AND (t.description ? 'bound' OR copy IN (
+			SELECT "table" FROM kafka.pipeline_table
+			WHERE pipeline_id = p.pipeline_id AND dropped_at = '0/0' AND options ?| '{columns, where}')), false),
 		'doubted', nullif(t.doubt IS NOT NULL AND t.doubt_kind > 'refill'
 			AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')), false),
 		'compared', c.trust,

@@ -20,6 +20,7 @@
 #include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/statement.h"
+#include "server/oids.h"
 #include "server/relayed/handover.h"
 
 TkNotesState (*tk_relay_notes_hook) (int64 since_us) = NULL;
@@ -119,6 +120,23 @@ tk_was_sent_by_lost(const char *pipeline, Oid relid)
 	found = tk_execute(&find, arguments, NULL, false) > 0;
 	tk_end_section(&saved);
 	return found;
+}
+
+List *
+tk_list_held_by_lost(const char *pipeline)
+{
+	static TkStatement find = {
+		"SELECT DISTINCT t.\"table\"::oid "
+		"FROM kafka.relay_heir h, kafka.relay_list_lost(h.name, 'copy') l, kafka.relay_table t "
+		"WHERE h.name = $1 AND kafka.relay_awaits(h) AND l.is_current AND l.id = t.source_oid "
+		"AND l.note ? 'held_back' AND NOT t.description ? 'bound' ORDER BY 1", 1, {TEXTOID}, NULL
+	};
+	Datum		name = CStringGetTextDatum(pipeline);
+
+	if (!tk_is_adopting())
+		return NIL;
+	(void) tk_execute(&find, &name, NULL, false);
+	return tk_result_oids();
 }
 
 bool

@@ -21,6 +21,7 @@
 #include "server/options/dated_options.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
+#include "server/relayed/handover.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/auto_join/admission.h"
@@ -51,9 +52,13 @@ tk_is_held_back(const TkDefinition *d, Oid relid, TkWarning *warning)
 	if (doubt == NULL)
 		return false;
 	warning->reason = psprintf("table %s " TK_BY_PATTERN ", but is not sent: %s", tk_qualified_name(relid), doubt);
-	warning->hint = psprintf("Add it with %s: %s.",
-							 succeeds ? "the options that its predecessor had" : "options that hide them",
-							 tk_propose_return(d, relid, succeeds ? vacated : NULL, tk_no_options()));
+	if (!succeeds && tk_has_unknown_selection(tk_load_table_entry(d, relid)))
+		warning->hint = psprintf("If the table is to stay out, %s. Otherwise %s, with options that hide them.",
+								 tk_propose_pattern(d, "exclude", relid), tk_propose_adding(d, relid, "<options>"));
+	else
+		warning->hint = psprintf("Add it with %s: %s.",
+								 succeeds ? "the options that its predecessor had" : "options that hide them",
+								 tk_propose_return(d, relid, succeeds ? vacated : NULL, tk_no_options()));
 	return true;
 }
 
@@ -253,6 +258,19 @@ let_leave(const TkDefinition *before, const TkDefinition *d, Oid relid)
 	tk_leave(d, relid);
 }
 
+/* A new relay knows only from the lost one's notes that a table was detached from one whose rows were hidden. */
+static void
+hold_back_like_lost(const TkDefinition *d)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_list_held_by_lost(d->name))
+	{
+		if (tk_is_wanted_by_patterns(d, lfirst_oid(lc)) && !is_member(d, lfirst_oid(lc)))
+			tk_store_unknown_selection(d, lfirst_oid(lc));
+	}
+}
+
 /* A new pipeline (before == NULL) requests no snapshots here.  All its tables get them when its slot is created. */
 static void
 fill_own_publications(const TkDefinition *before, const TkDefinition *d)
@@ -266,6 +284,7 @@ fill_own_publications(const TkDefinition *before, const TkDefinition *d)
 		foreach(lc, tk_oids_not_in_set(tk_tables_wanted_by_patterns(before), tk_tables_wanted_by_patterns(d)))
 			tk_withdraw_warnings(d, lfirst_oid(lc), TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
 	}
+	hold_back_like_lost(d);
 	foreach(lc, find_joining(d))
 	{
 		TkJoin		join = {.relid = lfirst_oid(lc),.copy = before != NULL,.one_of_many = true};

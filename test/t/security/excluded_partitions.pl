@@ -22,9 +22,21 @@ CREATE TABLE @_3 PARTITION OF @_34 FOR VALUES IN (3);
 CREATE TABLE @_4 PARTITION OF @_34 FOR VALUES IN (4);
 INSERT INTO @ SELECT generate_series(1, 4);
 SQL
-create_relay($relay, 'xp', $source, q(include => 'public\..*', exclude => 'public\.logins'));
-create_pipeline($relay, 'xp',
-	options => { include => 'public\..*', exclude => 'public\.cards', tables => { outbox => { route => 'outbox' } } });
+
+my $arguments = q(include => 'public\..*', exclude => 'public\.logins');
+
+sub start_sending
+{
+	query($relay, "CALL kafka.create_relay('xp', " . quote(address_of($source) . ' user=reader')
+		  . qq(, $arguments, options => '{"confirm": "kafka", "adopt": true}'\)));
+	create_pipeline($relay, 'xp', options =>
+		  { include => 'public\..*', exclude => 'public\.cards', tables => { outbox => { route => 'outbox' } } });
+	return;
+}
+
+query($source, 'CREATE ROLE admin LOGIN SUPERUSER; CREATE ROLE reader LOGIN REPLICATION');
+prepare_source($relay, $source, "'xp', 'reader', $arguments");
+start_sending();
 
 sub list_tables
 {
@@ -50,6 +62,7 @@ wait_until { list_tables('kafka.relay_tables') !~ /logins/ } 'the survey';
 is(query($source, q(SELECT tablename FROM pg_publication_tables WHERE tablename ~ 'logins')),
 	'', 'the source publishes no such table, even after an ATTACH that no event trigger has reported');
 is(query($relay, q(SELECT topic FROM kafka.written_topic WHERE topic ~ 'cards|logins')), '', 'no topic has their rows');
+is(query($source, q(SELECT has_table_privilege('reader', 'logins_5', 'SELECT'))), 'f', "the relay's role can't read it");
 query($source, 'DROP TABLE logins_5, logins_6');
 
 # The last command describes each table, which a survey would otherwise do a little later.
@@ -63,13 +76,37 @@ foreach my $root (@roots)
 }
 my $copied_logins = q(kafka.relay_tables WHERE "table"::text ~ 'logins');
 
-is(list_tables('kafka.pipeline_tables'),
-	'cards_new logins_new outbox outbox_new visits visits_1 visits_2 visits_3 visits_34 visits_4 visits_new',
-	'only new tables and the partitions of an ordinary sent table join');
-is(list_tables($copied_logins), 'logins_new', 'the relay copies no former partition of the table that it excludes');
-is(list_tables(q(kafka.warnings WHERE kind = 'not_sent' AND reason ~ 'detached from an excluded table')),
-	'cards_1 cards_2 cards_3 cards_34 cards_4 outbox_1 outbox_2 outbox_3 outbox_34 outbox_4',
-	'a warning names each table that the pipeline keeps out');
+sub keeps_out
+{
+	my ($who) = @_;
+
+	is(list_tables('kafka.pipeline_tables'),
+		'cards_new logins_new outbox outbox_new visits visits_1 visits_2 visits_3 visits_34 visits_4 visits_new',
+		"$who sends only new tables and the partitions of an ordinary sent table");
+	is(list_tables($copied_logins), 'logins_new', "$who copies no former partition of the table that it excludes");
+	return;
+}
+
+my $held_back = q(kafka.warnings WHERE kind = 'not_sent' AND reason ~ 'detached from a table');
+my $held      = 'cards_1 cards_2 cards_3 cards_34 cards_4 outbox_1 outbox_2 outbox_3 outbox_34 outbox_4';
+
+keeps_out('the relay');
+is(list_tables($held_back), $held, 'a warning names each table that the pipeline keeps out');
+
+# The slot passes a position only when the notes are newer.
+my $position = query($source, 'SELECT pg_current_wal_lsn()');
+wait_until { query($source, "SELECT count(*) FROM pg_replication_slots WHERE confirmed_flush_lsn > '$position'") }
+'the notes';
+lose_relay($relay, $source);
+query($source, 'ALTER TABLE cards DETACH PARTITION cards_5');
+$relay = new_relay('successor');
+start_sending();
+keeps_out('its successor');
+is(list_tables($held_back), $held =~ s/cards_4\K/ cards_5/r, 'a partition that was detached meanwhile stays out too');
+
+my $hint = query($relay, q(SELECT hint FROM kafka.warnings WHERE "table" = 'cards_5'::regclass));
+query($relay, $hint =~ /stay out, (.*)\. Otherwise/ ? $1 : die "no statement in: $hint");
+is(list_tables($held_back), $held, "the hint's first statement ends the warning");
 
 query($relay, q(SELECT kafka.add_table('xp', 'cards_1')));
 is(scalar(() = consume_until('xp.public.cards_1', 1)), 1, 'add_table() sends such a table');
@@ -79,6 +116,7 @@ is(list_tables(q(kafka.warnings WHERE kind = 'not_sent')), '', 'the warnings end
 query($source, 'ALTER TABLE logins_1 RENAME TO public_logins; DROP TABLE logins_2');
 is(list_tables($copied_logins), 'logins_new public_logins', 'a renamed table counts by its new name');
 is(query($source, q(SELECT count(*) FROM pg_proc WHERE proname ~ '^excluded_')), 4, "a dropped table's note is gone");
+prepare_source($relay, $source, q('xp', 'reader', include => 'public\..*', exclude => 'public\.cards.*'));
 query($relay, q(CALL kafka.alter_relay('xp', exclude => 'public\.cards.*')));
 is(list_tables($copied_logins), 'logins logins_3 logins_34 logins_4 logins_new public_logins',
 	'the former partitions come when their root is no longer excluded');
