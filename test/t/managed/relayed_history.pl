@@ -118,8 +118,11 @@ await_repairs();
 $seen{"history_cut.$_"} = $seen{"history_none.$_"} = 3 foreach @names;
 
 my %before = count_reads(qw(added parts_1));
-migrate($_) foreach 'ALTER TABLE added ADD urgent boolean NOT NULL DEFAULT false',
-  'ALTER TABLE computed ADD token uuid DEFAULT gen_random_uuid()',
+
+# Small tables are repaired in groups, and a migration of one member lets all begin anew. So this repair runs alone.
+migrate('ALTER TABLE added ADD urgent boolean NOT NULL DEFAULT false');
+await_repairs();
+migrate($_) foreach 'ALTER TABLE computed ADD token uuid DEFAULT gen_random_uuid()',
   'ALTER TABLE rewritten ALTER v TYPE text USING upper(v)',
   'ALTER TABLE widened ALTER id TYPE bigint',
   "ALTER TYPE state RENAME VALUE 'new' TO 'open'",
