@@ -62,7 +62,8 @@ wait_until { list_tables('kafka.relay_tables') !~ /logins/ } 'the survey';
 is(query($source, q(SELECT tablename FROM pg_publication_tables WHERE tablename ~ 'logins')),
 	'', 'the source publishes no such table, even after an ATTACH that no event trigger has reported');
 is(query($relay, q(SELECT topic FROM kafka.written_topic WHERE topic ~ 'cards|logins')), '', 'no topic has their rows');
-is(query($source, q(SELECT has_table_privilege('reader', 'logins_5', 'SELECT'))), 'f', "the relay's role can't read it");
+is(query($source, q(SELECT has_table_privilege('reader', 'logins_5', 'SELECT'))),
+	'f', "the relay's role can't read an attached table");
 query($source, 'DROP TABLE logins_5, logins_6');
 
 # The last command describes each table, which a survey would otherwise do a little later.
