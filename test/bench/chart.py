@@ -95,13 +95,13 @@ def draw_curve(medians: dict[str, str], label: str, kind: str) -> Iterator[str]:
 
 
 def draw_curves(pages: Pages) -> str:
-    """The two curves are from different parts, so Debezium's is drawn only if both have run on the same hardware."""
+    """The two curves are from different parts, so Debezium's is drawn only if their runs are comparable."""
     title, runs = "Median latency by load", pages.rows("runs")
     shapes, described = [text(MARGIN, 24, title, ' class="title"'), *draw_grid()], []
     shapes.append(text(MARGIN, 42, "from INSERT to a read_committed consumer; logarithmic scales", ' class="small"'))
     curves = [("transactional_kafka, default options", "ours",
                [row for label, row in pages.rows("latency.load").items() if label.endswith("default options")])]
-    if runs["peers_latency"]["hardware"] == runs["latency"]["hardware"]:
+    if pages.are_comparable("latency", "peers_latency"):
         curves.append(("Debezium, tuned for latency", "peer", pages.rows("peers_latency.curve").values()))
     for label, kind, rows in curves:
         medians = {row["rows/s written"]: row["median, ms"] for row in rows}

@@ -50,3 +50,8 @@ class Pages:
         """Returns that table's cells by the row's label and the column's heading."""
         heading, *rows = self.cells(name)
         return {row[0]: dict(zip(heading, row, strict=True)) for row in rows}
+
+    def are_comparable(self, *parts: str) -> bool:
+        """Have these parts measured the same commit, on the same kind of machine?"""
+        runs = self.rows("runs")
+        return len({tuple(runs[part][key] for key in ("commit", "hardware", "software")) for part in parts}) == 1

@@ -36,5 +36,9 @@ like(
 	check_pages('test/bench/README.md', 's/figures: encoding/figures: ddl/'),
 	qr/more than one block: ddl/,
 	'a second block of a table is noticed');
+like(
+	check_pages('test/bench/README.md', 's/^(\| distance \| [-0-9]+ \|)[^|]*/\1 0123abcd /'),
+	qr/would mix commits or machines/,
+	'a headline from two commits is refused');
 
 done_testing();
