@@ -173,6 +173,19 @@ tk_list_all_rows(TkComparison *c)
 	await_pipeline();
 }
 
+/*
+ * A busy table has a few unsettled keys after most rounds, and each further round would read all rows that differ.  So
+ * a repair begins once the second round has confirmed differences, and its own check settles those keys.  Only a key
+ * that may yet prove stale can't wait for that check, because deletes must precede the rows (mend.c).
+ */
+static bool
+needs_further_round(TkComparison *c)
+{
+	bool		may_repair = c->round == 2 && c->mendable > 0 && !c->found.needs_whole_pass;
+
+	return tk_can_go_on(c) && c->found.keys[TK_FOUND_UNSETTLED] > 0 && !may_repair;
+}
+
 void
 tk_compare_in_rounds(const List *group)
 {
@@ -191,9 +204,7 @@ tk_compare_in_rounds(const List *group)
 		make_round(unsettled);
 		foreach(lc, unsettled)
 		{
-			TkComparison *c = lfirst(lc);
-
-			if (!tk_can_go_on(c) || c->found.keys[TK_FOUND_UNSETTLED] == 0)
+			if (!needs_further_round(lfirst(lc)))
 				unsettled = foreach_delete_current(unsettled, lc);
 		}
 	}

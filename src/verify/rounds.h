@@ -9,7 +9,8 @@
 
 /*
  * Runs rounds for the group's members that can go on, until each key matches or is confirmed to differ, but at most
- * ROUNDS_MAX.  A further call, after a repair, compares only the keys that did not match.
+ * ROUNDS_MAX.  A member with something to repair may stop earlier.  A further call, after the repair, compares only the
+ * keys that did not match.
  */
 extern void tk_compare_in_rounds(const List *group);
 

@@ -1,0 +1,27 @@
+# A row that the application updates amid a repair costs no further read of its table. Each read passes the fail-point.
+use strict;
+use warnings;
+
+use AutoRepair;
+use Test::More;
+use TransactionalKafka;
+
+my $node = new_node('main', "client_min_messages = error\n");
+
+create_server($node);
+query($node, 'CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(1, 3), 0');
+create_pipeline($node, 'repair_reads', tables => ['t']);
+query($node, 'ALTER TABLE t ALTER n TYPE int USING n + 1');
+
+set_failpoint($node, 'verify-table-locked:wait@2');
+my $call = background_sql($node, q(CALL kafka.repair('repair_reads')));
+wait_until { logged($node, qr/fail-point "verify-table-locked" waits/) } 'the second read';
+query($node, 'UPDATE t SET n = 5 WHERE id = 1');
+set_failpoint($node, 'verify-table-locked:error@4');
+
+ok($call->{run}->finish, 'three reads find the differences, confirm them and check the repair') or diag $call->{errors};
+is(query($node, 'SELECT result, matching, repaired FROM kafka.verifications'),
+	'equal|3|2', 'the repair sends only the other rows, and finds the updated one equal');
+is_mirrored($node, 'repair_reads.public.t', 'TABLE t', 'the topic equals its table');
+
+done_testing();
