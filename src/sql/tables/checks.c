@@ -35,6 +35,7 @@
 #include "server/locks.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/relayed/handover.h"
 #include "server/relayed/relay_copies.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/registry.h"
@@ -260,6 +261,7 @@ tk_renew_identity_hints(const TkDefinition *d, Oid leaf)
 	}
 }
 
+/* A relay goes on sending the inserts of a table that has lost its identity, and so must that relay's successor. */
 void
 tk_check_replica_identity(const char *pipeline, Oid relid, int operations)
 {
@@ -268,7 +270,7 @@ tk_check_replica_identity(const char *pipeline, Oid relid, int operations)
 	if ((operations & (TK_OP_UPDATE | TK_OP_DELETE)) == 0)
 		return;
 	lacking = tk_without_replica_identity(relid);
-	if (OidIsValid(lacking))
+	if (OidIsValid(lacking) && !tk_was_sent_by_lost(pipeline, relid))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table %s has no replica identity, so pipeline \"%s\" can't publish its updates and deletes",

@@ -1025,8 +1025,11 @@ tk_admit_table(const TkDefinition *d, Oid relid, Jsonb *options)
 	check_ruled_columns(d, relid, options);
 	include_table(d, relid, tk_add_ruled_options(d, relid, options), d->owner, false);
 
-	/* From version 18 on even a table with a replica identity may have to be withheld, for a generated column. */
-	if (TK_PUBLISHES_GENERATED)
+	/*
+	 * From version 18 on even a table with a replica identity may have to be withheld, for a generated column.  A
+	 * lost relay's table may join without an identity.
+	 */
+	if (TK_PUBLISHES_GENERATED || OidIsValid(tk_without_replica_identity(relid)))
 		tk_fit_publications(d, list_make1_oid(relid));
 }
 
