@@ -122,6 +122,7 @@ BEGIN
 	UPDATE kafka.relay SET heartbeat = jsonb_build_object('proven', history), adoption = jsonb_build_object(
 		'confirmed', confirmed, 'described', described, 'trusted',
 			kafka.relay_find_trusted(history, timelines, described));
+	PERFORM kafka.relay_reattach_noted() FROM kafka.relay WHERE released IS NULL AND confirmed < described;
 	PERFORM kafka.relay_adopt_copies(shapes);
 END $$;
 COMMENT ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) IS 'internal: begins an adoption';
@@ -1320,6 +1321,27 @@ COMMENT ON FUNCTION kafka.relay_is_unmeasured(kafka.relay_table) IS
 'internal: whether the source must be asked for the size of a table';
 REVOKE ALL ON FUNCTION kafka.relay_is_unmeasured(kafka.relay_table) FROM PUBLIC;
 
+CREATE OR REPLACE FUNCTION kafka.relay_judge_new_tables(message jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	d jsonb;
+	copy regclass;
+BEGIN
+	FOR d IN SELECT jsonb_array_elements(kafka.relay_expand_siblings(message) -> 'descriptions') LOOP
+		PERFORM kafka.relay_replay_detach(d) WHERE d ? 'partitions';
+		PERFORM kafka.relay_replay_attach(d) WHERE d ? 'bound';
+		UPDATE kafka.relay_table SET adopted_shape = adopted_shape - 'new'
+		WHERE source_oid = (d ->> 'oid')::oid AND adopted_shape ? 'new' RETURNING "table" INTO copy;
+		CONTINUE WHEN NOT FOUND OR d ? 'partitioning' OR (d ? 'empty' AND d ?| '{membership, inserts_published}');
+		PERFORM kafka.relay_warn(pipeline_id, copy, 'skipped',
+			format('%s has come with rows while its relay was lost', copy), '{}')
+		FROM kafka.relay_heir JOIN kafka.pipeline_table USING (pipeline_id)
+		WHERE options ->> 'route' = 'outbox'
+			AND "table" IN (SELECT l.copy FROM kafka.relay_list_line(d -> 'oid', '{}') l);
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_judge_new_tables(jsonb) IS 'internal: follows the partitions of the backlog';
+
 CREATE FUNCTION kafka.relay_keeps_values(earlier jsonb, received jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT (NOT received ? 'repeatable' AND (received ->> 'last_column')::integer = (
@@ -1423,7 +1445,9 @@ CREATE FUNCTION kafka.relay_list_heirs_warnings(p kafka.pipeline, gap text, OUT 
 	OUT why text, OUT members regclass[], OUT repair jsonb)
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH debts AS MATERIALIZED (SELECT * FROM kafka.relay_list_debts(p)), lost AS (
-		SELECT c.*, coalesce(r."table", to_regclass(t.note ->> 'name')) AS root
+		SELECT c.*, coalesce(r."table", to_regclass(t.note ->> 'name')) AS root,
+			r."table" IS NOT NULL AND NOT c.note ? 'doubted'
+				AND NOT EXISTS (SELECT FROM kafka.relay_table WHERE source_oid = c.id) AS is_dropped_partition
 		FROM kafka.relay_list_lost(p.name, 'copy') c
 			JOIN kafka.relay_list_lost(p.name, 'table') t ON t.is_current AND t.id = (c.note ->> 'root')::oid
 			LEFT JOIN kafka.relay_table r ON r.source_oid = t.id AND r."table" IN (SELECT root FROM debts)
@@ -1453,11 +1477,16 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 		UNION ALL
 		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL
 		FROM debts JOIN kafka.relay_table t ON "table" = copy
-		WHERE (has_migrated AND NOT is_outbox) OR note -> 'membership' <> coalesce(t.description -> 'membership', '0')
+		WHERE ((has_migrated AND NOT is_outbox) OR note -> 'membership' <> coalesce(t.description -> 'membership', '0'))
+			AND (copy = root OR NOT t.description ? 'reattached')
+		UNION ALL
+		SELECT 6, root, 'partition_removed', format('%s was dropped while its relay was lost', note ->> 'name'), NULL
+		FROM lost WHERE is_dropped_partition AND is_current
 		UNION ALL
 		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL
 		FROM lost LEFT JOIN kafka.relay_table t ON t.source_oid = id
 		WHERE NOT EXISTS (SELECT FROM debts d WHERE d.root = lost.root AND d.copy = t."table")
+			AND NOT is_dropped_partition
 			AND (t."table" IS NOT NULL OR (is_current AND root NOT IN (SELECT root FROM debts WHERE is_outbox))))
 	SELECT root, kind, (array_agg(why ORDER BY rank))[1],
 		CASE WHEN bool_and(member IS NOT NULL) THEN array_agg(member) ELSE '{}' END,
@@ -1548,6 +1577,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 				OR (s."table" IS NOT NULL AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
 					AND (s.number IS NULL OR copy NOT IN (SELECT kafka.relay_list_supplied(p.pipeline_id))))
 				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
+		'attached', CASE WHEN t.description ? 'bound' THEN jsonb_build_object('parents', t.description -> 'parents',
+			'bound', t.description -> 'bound', 'attached_by', t.description -> 'attached_by') END,
 		'cancelled', nullif(s.cancelled, false),
 		'held_back', nullif(root IS NULL AND (t.description ? 'bound' OR copy IN (
 			SELECT "table" FROM kafka.pipeline_table
@@ -1676,6 +1707,33 @@ LANGUAGE sql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_propose_types(jsonb) IS 'internal: how the relay gets missing types';
 
+CREATE FUNCTION kafka.relay_reattach(description jsonb, attached jsonb) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF description ? 'parents' OR kafka.relay_list_parents(attached) = '{}' THEN
+		RETURN false;
+	END IF;
+	PERFORM kafka.relay_follow(jsonb_build_object('descriptions',
+		ARRAY[description - 'digest' || attached || '{"reattached": true}']));
+	RETURN true;
+EXCEPTION WHEN syntax_error_or_access_rule_violation OR feature_not_supported OR data_exception THEN
+	RAISE LOG 'the former partition "%" no longer fits its parent: %', description ->> 'name', SQLERRM;
+	RETURN false;
+END $$;
+COMMENT ON FUNCTION kafka.relay_reattach(jsonb, jsonb) IS 'internal: attaches a partition that the source has detached';
+REVOKE ALL ON FUNCTION kafka.relay_reattach(jsonb, jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_reattach_noted() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	PERFORM kafka.relay_reattach(description, attached) FROM (
+		SELECT DISTINCT description, note -> 'attached' AS attached
+		FROM kafka.relay_table JOIN kafka.relay_lost_note ON source_oid = (note ->> 'oid')::oid
+		WHERE is_current AND note ? 'attached' AND NOT description ? 'parents') detached;
+END $$;
+COMMENT ON FUNCTION kafka.relay_reattach_noted() IS 'internal: attaches the partitions that the lost relay had';
+REVOKE ALL ON FUNCTION kafka.relay_reattach_noted() FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_release(subscription oid) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay SET heartbeat = heartbeat - 'at', released = jsonb_build_object('is', 'released',
@@ -1705,6 +1763,39 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 $$;
 COMMENT ON FUNCTION kafka.relay_renumber_notes(jsonb) IS 'internal: the notes of a released relay, with today''s OIDs';
 REVOKE ALL ON FUNCTION kafka.relay_renumber_notes(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_replay_attach(received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	known kafka.relay_table := (SELECT t FROM kafka.relay_table t WHERE source_oid = (received ->> 'oid')::oid);
+BEGIN
+	IF known."table" IS NULL OR known.description -> 'parents' = received -> 'parents' THEN
+		RETURN;
+	ELSIF NOT EXISTS (SELECT FROM kafka.relay_lost_note WHERE note -> 'oid' = received -> 'oid')
+		AND kafka.relay_reattach(known.description, jsonb_build_object('parents', received -> 'parents',
+			'bound', received -> 'bound', 'attached_by', received -> 'xid'))
+	THEN
+		RETURN;
+	END IF;
+	PERFORM kafka.relay_warn(pipeline_id, parent, 'skipped',
+		format('its partition %s was detached while its relay was lost', known."table"), '{}')
+	FROM kafka.relay_heir JOIN kafka.pipeline USING (pipeline_id), unnest(kafka.relay_list_parents(received)) parent;
+END $$;
+COMMENT ON FUNCTION kafka.relay_replay_attach(jsonb) IS 'internal: follows an ATTACH in the backlog';
+REVOKE ALL ON FUNCTION kafka.relay_replay_attach(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_replay_detach(parent jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT kafka.relay_follow(jsonb_build_object('descriptions',
+		jsonb_agg(description - '{parents, bound, attached_by, reattached}'::text[])))
+	FROM pg_inherits JOIN kafka.relay_table ON "table" = inhrelid
+	WHERE inhparent = (SELECT "table" FROM kafka.relay_table WHERE source_oid = (parent ->> 'oid')::oid)
+		AND description ? 'reattached' AND NOT parent -> 'partitions' @> to_jsonb(source_oid::bigint)
+		AND kafka.relay_has_seen(parent, description ->> 'attached_by')
+	HAVING count(*) > 0
+$$;
+COMMENT ON FUNCTION kafka.relay_replay_detach(jsonb) IS 'internal: follows a DETACH in the backlog';
+REVOKE ALL ON FUNCTION kafka.relay_replay_detach(jsonb) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_set_store(wanted jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -1947,7 +2038,9 @@ BEGIN
 		copies := ARRAY(
 			SELECT "table" FROM kafka.relay_table JOIN pg_class c ON c.oid = "table"
 			WHERE c.oid = to_regclass(qualified) OR ((relkind = 'p' OR relhassubclass)
-					AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation))
+					AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation)
+					AND NOT EXISTS (
+						SELECT FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid' AND note ? 'attached'))
 				OR source_oid IN (
 					SELECT (note ->> 'root')::oid FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
 	END IF;

@@ -39,7 +39,8 @@ begin_call(FunctionCallInfo fcinfo, Privileged *saved)
  * SQL: kafka.relay_warn(pipeline_id integer, copy regclass, kind text, why text, members regclass[]) returns void
  *
  * Warns of each table as which the pipeline sends the copy's rows.  Warnings of lasting conditions, such as no_key, are
- * left out, because the pipeline finds these by itself (sql/warnings/review.h).
+ * left out, because the pipeline finds these by itself (sql/warnings/review.h).  As in sql/ddl/rules.c, a removed
+ * partition is no cause for a warning if the pipeline sends no deletes.
  */
 Datum
 tk_relay_warn(PG_FUNCTION_ARGS)
@@ -56,12 +57,16 @@ tk_relay_warn(PG_FUNCTION_ARGS)
 	warning.members = tk_list_given_tables(d->name, PG_GETARG_ARRAYTYPE_P(4));
 	foreach(lc, tk_find_sent_tables(d, tk_tables_above(list_make1_oid(copy))))
 	{
-		warning.table = ((const TkSentTable *) lfirst(lc))->relid;
+		const TkSentTable *table = lfirst(lc);
+
+		if (warning.kind == TK_WARNING_PARTITION_REMOVED && (table->operations & TK_OP_DELETE) == 0)
+			continue;
+		warning.table = table->relid;
 		warning.reason = psprintf(reveals ? "table %s may be sent with values that should be hidden, because %s" :
 								  "table %s may differ from what Kafka has, because %s",
 								  tk_qualified_name(warning.table), text_to_cstring(PG_GETARG_TEXT_PP(3)));
 		if (remedy != TK_REMEDY_DEFINITION && remedy != TK_REMEDY_SUBSCRIPTION &&
-			(warning.table == copy || tk_sends_rows_of(lfirst(lc), copy)))
+			(warning.table == copy || tk_sends_rows_of(table, copy)))
 			tk_warn(d, &warning);
 	}
 	tk_end_section(&saved);

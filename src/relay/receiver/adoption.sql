@@ -115,6 +115,7 @@ BEGIN
 	UPDATE kafka.relay SET heartbeat = jsonb_build_object('proven', history), adoption = jsonb_build_object(
 		'confirmed', confirmed, 'described', described, 'trusted',
 			kafka.relay_find_trusted(history, timelines, described));
+	PERFORM kafka.relay_reattach_noted() FROM kafka.relay WHERE released IS NULL AND confirmed < described;
 	PERFORM kafka.relay_adopt_copies(shapes);
 END $$;
 COMMENT ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) IS 'internal: begins an adoption';
@@ -196,7 +197,8 @@ COMMENT ON FUNCTION kafka.relay_fits_backlog(jsonb) IS 'internal: whether old ch
 -- can save the calls until then.
 --
 -- A table that the source has dropped has no copy.  The warning then goes to the tables whose topics may have got its
--- rows: a new table of the same name, each parent table whose columns it had, and the table as which it was sent.
+-- rows: a new table of the same name, and the table as which it was sent.  Unless the notes show the table as a
+-- partition, the warning also goes to each parent table whose columns it had.
 --
 -- "lacks_values" in "relation" marks an UPDATE without its unchanged TOASTed values.  If the lost pipeline has sent
 -- that UPDATE, it may still have been waiting for these values, so its heir gets the warning "value_missing".
@@ -211,7 +213,9 @@ BEGIN
 		copies := ARRAY(
 			SELECT "table" FROM kafka.relay_table JOIN pg_class c ON c.oid = "table"
 			WHERE c.oid = to_regclass(qualified) OR ((relkind = 'p' OR relhassubclass)
-					AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation))
+					AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation)
+					AND NOT EXISTS (
+						SELECT FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid' AND note ? 'attached'))
 				OR source_oid IN (
 					SELECT (note ->> 'root')::oid FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
 	END IF;
@@ -226,12 +230,12 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_warn_of_backlog(jsonb, pg_lsn) IS 'internal: warns of old changes that are left out';
 
--- Warns if an outbox may lack events, because a table has joined it with rows while the relay was lost.  The apply
--- worker calls this for the backlog's messages from the source's event triggers.
+-- Acts on the partitions that have come or gone while the relay was lost.  The apply worker calls this for the
+-- backlog's messages from the source's event triggers.
 --
 -- An heir sends no snapshot of an outbox, because that would repeat events.  So all rows of a table that the notes
 -- don't mention must be in the backlog.  They are if the table's first description shows it as empty and published,
--- which is usual for a new partition.
+-- which is usual for a new partition.  Otherwise the outbox gets a warning.
 CREATE FUNCTION kafka.relay_judge_new_tables(message jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -239,6 +243,8 @@ DECLARE
 	copy regclass;
 BEGIN
 	FOR d IN SELECT jsonb_array_elements(kafka.relay_expand_siblings(message) -> 'descriptions') LOOP
+		PERFORM kafka.relay_replay_detach(d) WHERE d ? 'partitions';
+		PERFORM kafka.relay_replay_attach(d) WHERE d ? 'bound';
 		UPDATE kafka.relay_table SET adopted_shape = adopted_shape - 'new'
 		WHERE source_oid = (d ->> 'oid')::oid AND adopted_shape ? 'new' RETURNING "table" INTO copy;
 		CONTINUE WHEN NOT FOUND OR d ? 'partitioning' OR (d ? 'empty' AND d ?| '{membership, inserts_published}');
@@ -249,4 +255,4 @@ BEGIN
 			AND "table" IN (SELECT l.copy FROM kafka.relay_list_line(d -> 'oid', '{}') l);
 	END LOOP;
 END $$;
-COMMENT ON FUNCTION kafka.relay_judge_new_tables(jsonb) IS 'internal: warns of old events in new tables';
+COMMENT ON FUNCTION kafka.relay_judge_new_tables(jsonb) IS 'internal: follows the partitions of the backlog';

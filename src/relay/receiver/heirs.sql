@@ -336,7 +336,10 @@ COMMENT ON FUNCTION kafka.relay_list_debts(kafka.pipeline) IS 'internal: the wor
 --   3   a snapshot is unfinished; the table has another topic; or its topic has records although it wasn't sent
 --   4   the copy was in doubt, so the lost relay had yet to compare it with the source
 --   5   the lost relay had yet to fetch rows from the source, for example for their TOASTed values
---   6   the table was migrated or published anew; or, in the last branch, it was replaced or has lost a partition
+--   6   the table was migrated, published anew or replaced; or it has lost a partition
+--
+-- The root's topic doesn't depend on what has become of a partition that the backlog will detach (detached.sql).  A
+-- dropped partition only leaves its rows in that topic, unless kafka.relay_warn_of_backlog() meets one of its changes.
 --
 -- "members" lists the copies that the warning concerns, and is empty if it concerns the whole table.  "repair" tells
 -- how far auto_repair had come on the lost relay.  It is null if the warning has any cause but that of rank 2.
@@ -344,7 +347,9 @@ CREATE FUNCTION kafka.relay_list_heirs_warnings(p kafka.pipeline, gap text, OUT 
 	OUT why text, OUT members regclass[], OUT repair jsonb)
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH debts AS MATERIALIZED (SELECT * FROM kafka.relay_list_debts(p)), lost AS (
-		SELECT c.*, coalesce(r."table", to_regclass(t.note ->> 'name')) AS root
+		SELECT c.*, coalesce(r."table", to_regclass(t.note ->> 'name')) AS root,
+			r."table" IS NOT NULL AND NOT c.note ? 'doubted'
+				AND NOT EXISTS (SELECT FROM kafka.relay_table WHERE source_oid = c.id) AS is_dropped_partition
 		FROM kafka.relay_list_lost(p.name, 'copy') c
 			JOIN kafka.relay_list_lost(p.name, 'table') t ON t.is_current AND t.id = (c.note ->> 'root')::oid
 			LEFT JOIN kafka.relay_table r ON r.source_oid = t.id AND r."table" IN (SELECT root FROM debts)
@@ -374,11 +379,16 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 		UNION ALL
 		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL
 		FROM debts JOIN kafka.relay_table t ON "table" = copy
-		WHERE (has_migrated AND NOT is_outbox) OR note -> 'membership' <> coalesce(t.description -> 'membership', '0')
+		WHERE ((has_migrated AND NOT is_outbox) OR note -> 'membership' <> coalesce(t.description -> 'membership', '0'))
+			AND (copy = root OR NOT t.description ? 'reattached')
+		UNION ALL
+		SELECT 6, root, 'partition_removed', format('%s was dropped while its relay was lost', note ->> 'name'), NULL
+		FROM lost WHERE is_dropped_partition AND is_current
 		UNION ALL
 		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL
 		FROM lost LEFT JOIN kafka.relay_table t ON t.source_oid = id
 		WHERE NOT EXISTS (SELECT FROM debts d WHERE d.root = lost.root AND d.copy = t."table")
+			AND NOT is_dropped_partition
 			AND (t."table" IS NOT NULL OR (is_current AND root NOT IN (SELECT root FROM debts WHERE is_outbox))))
 	SELECT root, kind, (array_agg(why ORDER BY rank))[1],
 		CASE WHEN bool_and(member IS NOT NULL) THEN array_agg(member) ELSE '{}' END,

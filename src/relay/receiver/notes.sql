@@ -150,6 +150,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 				OR (s."table" IS NOT NULL AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
 					AND (s.number IS NULL OR copy NOT IN (SELECT kafka.relay_list_supplied(p.pipeline_id))))
 				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
+		'attached', CASE WHEN t.description ? 'bound' THEN jsonb_build_object('parents', t.description -> 'parents',
+			'bound', t.description -> 'bound', 'attached_by', t.description -> 'attached_by') END,
 		'cancelled', nullif(s.cancelled, false),
 		'held_back', nullif(root IS NULL AND (t.description ? 'bound' OR copy IN (
 			SELECT "table" FROM kafka.pipeline_table

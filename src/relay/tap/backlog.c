@@ -101,4 +101,5 @@ tk_note_backlog_descriptions(StringInfoData body)
 	(void) logicalrep_read_insert(&body, &row);
 	tk_join_transaction();
 	(void) tk_relay_query("SELECT kafka.relay_judge_new_tables($1::jsonb)", TK_ARGS(row.colvalues[0].data));
+	tk_outdate_streamed_tables();
 }

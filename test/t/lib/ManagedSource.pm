@@ -16,7 +16,7 @@ use TransactionalKafka;
 
 our @EXPORT = qw(new_source new_hosted_source new_relay address_of create_relay catch_up relay_becomes has_copies
   list_leftovers list_changes fold_topic try_sql open_session run_hint stop_applying migrate_unreported prepare_source
-  run_script_hint stores_rows store_argument repeat_unstored count_scanned lose_relay await_files);
+  run_script_hint stores_rows store_argument repeat_unstored count_scanned lose_relay await_files await_notes);
 
 my $json = JSON::XS->new->canonical->allow_nonref;
 
@@ -167,6 +167,17 @@ sub stop_applying
 	query($relay, "ALTER SUBSCRIPTION $slot DISABLE");
 	wait_until { query($source, "SELECT active FROM pg_replication_slots WHERE slot_name = '$slot'") ne 't' }
 	'the slot to be free';
+	return;
+}
+
+# With "confirm": "kafka" the slot passes a position only when the notes for a successor are newer.
+sub await_notes
+{
+	my ($source) = @_;
+	my $position = query($source, 'SELECT pg_current_wal_lsn()');
+
+	wait_until { query($source, "SELECT count(*) FROM pg_replication_slots WHERE confirmed_flush_lsn > '$position'") }
+	'the notes';
 	return;
 }
 

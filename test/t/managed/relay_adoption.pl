@@ -189,8 +189,8 @@ is(list_rows('moods'), 'c{id:3,mood:glad} dnull {id:2}', "... and today's values
 is(list_rows('mild'), 'c{id:1,size:s,v:a,w:null}', '... also after a new column without a value');
 is(list_rows('parted') . list_rows('born'), 'c{id:2}r{id:1}', '... and a new table its rows');
 is(list_rows('whole'), 'r{id:1,v:1}', 'a DELETE whose key only the lost copy had is left out');
-is(list_warnings(), 'moods:skipped named2:renamed parted:skipped people:kept_hidden reused:kept_hidden '
-	  . 'reused:skipped twin:unmasked_copy warned:truncated whole:skipped widened:skipped',
+is(list_warnings(), 'moods:skipped named2:renamed parted:partition_removed parted:skipped people:kept_hidden '
+	  . 'reused:kept_hidden reused:skipped twin:unmasked_copy warned:truncated whole:skipped widened:skipped',
 	'these tables have warnings');
 like(query($relay, q(SELECT reason FROM kafka.warnings WHERE kind = 'unmasked_copy')), qr/values that should be hidden/,
 	'an inherited warning about masks says what is at stake');

@@ -93,6 +93,33 @@ sub list_warnings
 	$node->stop;
 }
 
+# The maintenance runs while a relay is lost.
+{
+	my $node   = new_node('unattended', "shared_preload_libraries = ''");
+	my $deploy = sub {
+		my $relay = new_relay(@_);
+
+		create_relay($relay, 'lost', $node,
+			q(include => 'public\..*', options => '{"store": false, "confirm": "kafka", "adopt": true}'));
+		create_pipeline($relay, 'retention_lost', options => { include => 'public\..*', topic_partitions => 1 });
+		catch_up($relay);
+		settle($relay, 'retention_lost');
+		return $relay;
+	};
+
+	create_events($node);
+	my $relay = $deploy->('lost');
+	await_notes($node);
+	lose_relay($relay, $node);
+	query($node, q(UPDATE events SET what = 'last' WHERE id <= 10));
+	is(retire($node, 0) . retire($node, 10, settings => { schema => q('archive') }), '', 'two partitions are retired');
+	$relay = $deploy->('successor');
+	is(list_operations('retention_lost.public.events'), 'r' x 10 . 'uu', "the root's topic gets their last changes");
+	is(list_operations('retention_lost.public.events_p0'), 'r', 'the retired table is sent as after any other DETACH');
+	is(list_warnings($relay), '', 'no warning calls for a repair');
+	$_->stop foreach $relay, $node;
+}
+
 # Two relays of one source, of which one stores no rows
 my $source = new_node('source', "shared_preload_libraries = ''");
 my %relays = map { $_ => new_relay($_) } qw(kept passed);

@@ -94,10 +94,7 @@ my $held      = 'cards_1 cards_2 cards_3 cards_34 cards_4 outbox_1 outbox_2 outb
 keeps_out('the relay');
 is(list_tables($held_back), $held, 'a warning names each table that the pipeline keeps out');
 
-# The slot passes a position only when the notes are newer.
-my $position = query($source, 'SELECT pg_current_wal_lsn()');
-wait_until { query($source, "SELECT count(*) FROM pg_replication_slots WHERE confirmed_flush_lsn > '$position'") }
-'the notes';
+await_notes($source);
 lose_relay($relay, $source);
 query($source, 'ALTER TABLE cards DETACH PARTITION cards_5');
 $relay = new_relay('successor');

@@ -1,0 +1,105 @@
+# Partitions come and go while a relay is lost. Its successor sends each change to the topic to which the lost relay
+# would have sent it, and gives the warning "skipped" only where it can't. Tables that have lost their keys go on too.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+my $relay  = new_relay('relay');
+my @roots  = qw(brief dropped dropped_busy outbox passed stored unreported widened);
+my %masked = (mask => { payload => 'omit' });
+
+query($source, <<'SQL' =~ s/@/$_/gr) foreach @roots;
+CREATE TABLE @ (id int PRIMARY KEY, aggregatetype text DEFAULT 'lp', aggregateid text DEFAULT 'k', type text,
+	payload text DEFAULT 'secret') PARTITION BY RANGE (id);
+CREATE TABLE @_1 PARTITION OF @ FOR VALUES FROM (10) TO (20);
+CREATE TABLE @_2 PARTITION OF @ FOR VALUES FROM (20) TO (30);
+INSERT INTO @ VALUES (10);
+SQL
+query($source, "CREATE TABLE $_ (id int PRIMARY KEY)") foreach qw(matched named);
+
+sub await_sent { catch_up($relay); settle($relay, 'lp'); return; }
+
+sub start_sending
+{
+	create_relay($relay, 'lp', $source,
+		q(include => 'public\..*', options => '{"store": "public.stored", "confirm": "kafka", "adopt": true}'));
+	create_pipeline($relay, 'lp', tables => ['named'], options => {
+		include => 'public\..*', resend_history => \0, topic_partitions => 1,
+		tables => { outbox => { route => 'outbox' }, brief => \%masked, passed => \%masked } });
+	await_sent();
+	return;
+}
+
+sub list_ids { return join ' ', map { $_->{op} . $_->{after}{id} } map { value($_) } consume("lp.public.$_[0]"); }
+
+sub list_warned
+{
+	my ($kind) = @_;
+
+	return query($relay, qq(SELECT string_agg("table"::text, ' ' ORDER BY "table"::text COLLATE "C")
+		FROM kafka.warnings WHERE kind = '$kind'));
+}
+
+start_sending();
+query($source, "ALTER TABLE $_ DROP CONSTRAINT ${_}_pkey") foreach qw(matched named);
+await_sent();
+await_notes($source);
+lose_relay($relay, $source);
+
+query($source, <<'SQL' =~ s/@/$_/gr) foreach qw(outbox passed stored widened);
+CREATE TABLE @_3 PARTITION OF @ FOR VALUES FROM (30) TO (40);
+INSERT INTO @ VALUES (11);
+ALTER TABLE @ DETACH PARTITION @_1;
+INSERT INTO @_1 VALUES (12);
+INSERT INTO @ VALUES (21);
+SQL
+query($source, $_) foreach split /\n/, <<'SQL';
+ALTER TABLE stored DETACH PARTITION stored_2 CONCURRENTLY
+INSERT INTO stored_2 VALUES (22)
+ALTER TABLE widened_1 ADD note text
+DROP TABLE dropped_1, outbox_3
+INSERT INTO dropped_busy VALUES (11); DROP TABLE dropped_busy_1
+CREATE TABLE brief_3 PARTITION OF brief DEFAULT; INSERT INTO brief VALUES (31)
+ALTER TABLE brief DETACH PARTITION brief_3; INSERT INTO brief_3 VALUES (32)
+CREATE TABLE outbox_4 (LIKE outbox INCLUDING ALL); ALTER TABLE outbox ATTACH PARTITION outbox_4 DEFAULT
+INSERT INTO outbox VALUES (41)
+ALTER TABLE outbox DETACH PARTITION outbox_4
+INSERT INTO unreported VALUES (11); INSERT INTO matched VALUES (1); INSERT INTO named VALUES (1)
+SQL
+migrate_unreported($source, 'ALTER TABLE unreported DETACH PARTITION unreported_1');
+
+$relay = new_relay('successor');
+start_sending();
+wait_until { query($relay, q(SELECT relispartition FROM pg_class WHERE relname = 'unreported_1')) eq 'f' } 'the survey';
+query($source, 'INSERT INTO unreported_1 VALUES (12)');
+await_sent();
+
+foreach my $root (qw(passed stored))
+{
+	is(list_ids($root),       'r10 c11 c21', "$root: the root's topic gets the changes from before the DETACH");
+	is(list_ids("${root}_1"), 'c12',         "$root: the detached table's topic gets only the later change");
+}
+is(list_ids('stored_2'), 'c22', 'DETACH CONCURRENTLY is followed too');
+is(query($relay, 'SELECT count(*) FROM stored_1'), 3, "the detached table's copy is stored, as its root is");
+is(list_ids('unreported') . ', ' . list_ids('unreported_1'), 'r10 c11, c12', 'the survey finds an unreported DETACH');
+is(list_ids('brief'), 'r10 c31', "the root's topic gets the change of a partition that has come and gone");
+like(join('', list_changes("lp.public.$_")), qr/\A(?!.*secret).*aggregateid/, "$_ keeps its root's mask")
+  foreach qw(brief_3 passed_1);
+is(scalar(() = consume('outbox.event.lp')), 4, 'each event of an outbox comes once');
+is(list_warned('not_sent'), 'outbox_1 outbox_4', "the outbox's former partitions stay out");
+is(query($relay, q(SELECT topic FROM kafka.written_topic WHERE topic ~ 'outbox_')), '', 'no topic has their rows');
+is(list_warned('skipped'), 'dropped_busy widened widened_1',
+	'only the tables whose topics lack a change, or have one of the former root, get "skipped"');
+is(list_warned('partition_removed'), 'brief dropped dropped_busy passed stored unreported',
+	'a warning tells of the rows that stay in a topic');
+
+is(list_ids($_), 'c1', "the $_ table without a key gets its insert") foreach qw(matched named);
+query($source, "ALTER TABLE $_ ADD PRIMARY KEY (id); UPDATE $_ SET id = id") foreach qw(matched named);
+await_sent();
+is(list_ids($_), 'c1 u1', "the $_ table gets its updates once it has a key") foreach qw(matched named);
+
+done_testing();
