@@ -1330,6 +1330,7 @@ BEGIN
 	FOR d IN SELECT jsonb_array_elements(kafka.relay_expand_siblings(message) -> 'descriptions') LOOP
 		PERFORM kafka.relay_replay_detach(d) WHERE d ? 'partitions';
 		PERFORM kafka.relay_replay_attach(d) WHERE d ? 'bound';
+		PERFORM kafka.relay_spare_new_table(d);
 		UPDATE kafka.relay_table SET adopted_shape = adopted_shape - 'new'
 		WHERE source_oid = (d ->> 'oid')::oid AND adopted_shape ? 'new' RETURNING "table" INTO copy;
 		CONTINUE WHEN NOT FOUND OR d ? 'partitioning' OR (d ? 'empty' AND d ?| '{membership, inserts_published}');
@@ -1340,7 +1341,7 @@ BEGIN
 			AND "table" IN (SELECT l.copy FROM kafka.relay_list_line(d -> 'oid', '{}') l);
 	END LOOP;
 END $$;
-COMMENT ON FUNCTION kafka.relay_judge_new_tables(jsonb) IS 'internal: follows the partitions of the backlog';
+COMMENT ON FUNCTION kafka.relay_judge_new_tables(jsonb) IS 'internal: acts on the descriptions of the backlog';
 
 CREATE FUNCTION kafka.relay_keeps_values(earlier jsonb, received jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
@@ -1771,9 +1772,8 @@ DECLARE
 BEGIN
 	IF known."table" IS NULL OR known.description -> 'parents' = received -> 'parents' THEN
 		RETURN;
-	ELSIF NOT EXISTS (SELECT FROM kafka.relay_lost_note WHERE note -> 'oid' = received -> 'oid')
-		AND kafka.relay_reattach(known.description, jsonb_build_object('parents', received -> 'parents',
-			'bound', received -> 'bound', 'attached_by', received -> 'xid'))
+	ELSIF kafka.relay_reattach(known.description, jsonb_build_object('parents', received -> 'parents',
+		'bound', received -> 'bound', 'attached_by', received -> 'xid'))
 	THEN
 		RETURN;
 	END IF;
@@ -1902,6 +1902,17 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_shows_range_key(jsonb) IS 'internal: whether a description suggests ranges';
 REVOKE ALL ON FUNCTION kafka.relay_shows_range_key(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_spare_new_table(d jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT kafka.relay_set_snapshot(pipeline_id, "table", false)
+	FROM kafka.relay_table JOIN kafka.snapshot USING ("table") JOIN kafka.relay_heir USING (pipeline_id)
+	WHERE 'true' IN (d -> 'empty', d -> 'moved_empty', d -> 'attached_empty') AND d ? 'membership'
+		AND source_oid = (d ->> 'oid')::oid AND finished_at IS NULL AND description -> 'digest' = d -> 'digest'
+		AND NOT EXISTS (SELECT FROM kafka.relay_lost_note WHERE note -> 'oid' = d -> 'oid')
+$$;
+COMMENT ON FUNCTION kafka.relay_spare_new_table(jsonb) IS 'internal: omits a snapshot whose rows are in the backlog';
+REVOKE ALL ON FUNCTION kafka.relay_spare_new_table(jsonb) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_stamp_notes() RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -2039,8 +2050,8 @@ BEGIN
 			SELECT "table" FROM kafka.relay_table JOIN pg_class c ON c.oid = "table"
 			WHERE c.oid = to_regclass(qualified) OR ((relkind = 'p' OR relhassubclass)
 					AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation)
-					AND NOT EXISTS (
-						SELECT FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid' AND note ? 'attached'))
+					AND NOT EXISTS (SELECT FROM kafka.relay_lost_note
+						WHERE note -> 'oid' = relation -> 'oid' AND note ? 'attached'))
 				OR source_oid IN (
 					SELECT (note ->> 'root')::oid FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
 	END IF;

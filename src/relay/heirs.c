@@ -8,11 +8,13 @@
 #include "postgres.h"
 
 #include "fmgr.h"
+#include "replication/logicalworker.h"
 #include "utils/builtins.h"
 
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warnings.h"
 #include "server/options/option_values.h"
+#include "server/runtime/registry.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/api/functions.h"
@@ -101,6 +103,9 @@ tk_relay_set_snapshot(PG_FUNCTION_ARGS)
 	const TkDefinition *d = begin_call(fcinfo, &saved);
 	Oid			leaf = PG_GETARG_OID(1);
 
+	/* The heir's own worker has locked the pipeline, and restarts afterwards.  The apply worker acts as DDL does. */
+	if (IsLogicalWorker() && tk_share_definition(d->pipeline_id))
+		tk_definition_follows(d->pipeline_id);
 	tk_withdraw_requests(d, leaf);
 	tk_forget_snapshot(d, tk_load_snapshot(d, leaf));
 	if (PG_GETARG_BOOL(2))

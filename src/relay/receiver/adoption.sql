@@ -214,8 +214,8 @@ BEGIN
 			SELECT "table" FROM kafka.relay_table JOIN pg_class c ON c.oid = "table"
 			WHERE c.oid = to_regclass(qualified) OR ((relkind = 'p' OR relhassubclass)
 					AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation)
-					AND NOT EXISTS (
-						SELECT FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid' AND note ? 'attached'))
+					AND NOT EXISTS (SELECT FROM kafka.relay_lost_note
+						WHERE note -> 'oid' = relation -> 'oid' AND note ? 'attached'))
 				OR source_oid IN (
 					SELECT (note ->> 'root')::oid FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
 	END IF;
@@ -230,8 +230,20 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_warn_of_backlog(jsonb, pg_lsn) IS 'internal: warns of old changes that are left out';
 
--- Acts on the partitions that have come or gone while the relay was lost.  The apply worker calls this for the
--- backlog's messages from the source's event triggers.
+-- Ends the snapshots of a table that was created while the relay was lost, if the backlog has all its rows.  That is
+-- so if a description in the backlog shows the table as empty and published, and equals the present description.
+CREATE FUNCTION kafka.relay_spare_new_table(d jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT kafka.relay_set_snapshot(pipeline_id, "table", false)
+	FROM kafka.relay_table JOIN kafka.snapshot USING ("table") JOIN kafka.relay_heir USING (pipeline_id)
+	WHERE 'true' IN (d -> 'empty', d -> 'moved_empty', d -> 'attached_empty') AND d ? 'membership'
+		AND source_oid = (d ->> 'oid')::oid AND finished_at IS NULL AND description -> 'digest' = d -> 'digest'
+		AND NOT EXISTS (SELECT FROM kafka.relay_lost_note WHERE note -> 'oid' = d -> 'oid')
+$$;
+COMMENT ON FUNCTION kafka.relay_spare_new_table(jsonb) IS 'internal: omits a snapshot whose rows are in the backlog';
+
+-- Acts on the tables and partitions that have come or gone while the relay was lost.  The apply worker calls this
+-- for the backlog's messages from the source's event triggers.
 --
 -- An heir sends no snapshot of an outbox, because that would repeat events.  So all rows of a table that the notes
 -- don't mention must be in the backlog.  They are if the table's first description shows it as empty and published,
@@ -245,6 +257,7 @@ BEGIN
 	FOR d IN SELECT jsonb_array_elements(kafka.relay_expand_siblings(message) -> 'descriptions') LOOP
 		PERFORM kafka.relay_replay_detach(d) WHERE d ? 'partitions';
 		PERFORM kafka.relay_replay_attach(d) WHERE d ? 'bound';
+		PERFORM kafka.relay_spare_new_table(d);
 		UPDATE kafka.relay_table SET adopted_shape = adopted_shape - 'new'
 		WHERE source_oid = (d ->> 'oid')::oid AND adopted_shape ? 'new' RETURNING "table" INTO copy;
 		CONTINUE WHEN NOT FOUND OR d ? 'partitioning' OR (d ? 'empty' AND d ?| '{membership, inserts_published}');
@@ -255,4 +268,4 @@ BEGIN
 			AND "table" IN (SELECT l.copy FROM kafka.relay_list_line(d -> 'oid', '{}') l);
 	END LOOP;
 END $$;
-COMMENT ON FUNCTION kafka.relay_judge_new_tables(jsonb) IS 'internal: follows the partitions of the backlog';
+COMMENT ON FUNCTION kafka.relay_judge_new_tables(jsonb) IS 'internal: acts on the descriptions of the backlog';

@@ -40,8 +40,8 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_reattach_noted() IS 'internal: attaches the partitions that the lost relay had';
 
--- Acts on the description of a partition in the backlog, if the copy has another parent or none.  A table that is in
--- the notes isn't attached here, because the lost relay may have followed its DETACH, and sent its snapshot.
+-- Acts on the description of a partition in the backlog, if the copy has another parent or none.  The notes may show
+-- the table as one of its own without masks, because their relay was itself lost before it had come this far.
 CREATE FUNCTION kafka.relay_replay_attach(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -49,9 +49,8 @@ DECLARE
 BEGIN
 	IF known."table" IS NULL OR known.description -> 'parents' = received -> 'parents' THEN
 		RETURN;
-	ELSIF NOT EXISTS (SELECT FROM kafka.relay_lost_note WHERE note -> 'oid' = received -> 'oid')
-		AND kafka.relay_reattach(known.description, jsonb_build_object('parents', received -> 'parents',
-			'bound', received -> 'bound', 'attached_by', received -> 'xid'))
+	ELSIF kafka.relay_reattach(known.description, jsonb_build_object('parents', received -> 'parents',
+		'bound', received -> 'bound', 'attached_by', received -> 'xid'))
 	THEN
 		RETURN;
 	END IF;

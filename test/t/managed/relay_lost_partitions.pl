@@ -27,10 +27,9 @@ sub start_sending
 {
 	create_relay($relay, 'lp', $source,
 		q(include => 'public\..*', options => '{"store": "public.stored", "confirm": "kafka", "adopt": true}'));
-	create_pipeline($relay, 'lp', tables => ['named'], options => {
+	create_pipeline($relay, 'lp', tables => ['named'], settle => 0, options => {
 		include => 'public\..*', resend_history => \0, topic_partitions => 1,
 		tables => { outbox => { route => 'outbox' }, brief => \%masked, passed => \%masked } });
-	await_sent();
 	return;
 }
 
@@ -45,6 +44,7 @@ sub list_warned
 }
 
 start_sending();
+await_sent();
 query($source, "ALTER TABLE $_ DROP CONSTRAINT ${_}_pkey") foreach qw(matched named);
 await_sent();
 await_notes($source);
@@ -72,17 +72,33 @@ INSERT INTO unreported VALUES (11); INSERT INTO matched VALUES (1); INSERT INTO 
 SQL
 migrate_unreported($source, 'ALTER TABLE unreported DETACH PARTITION unreported_1');
 
+# The first successor is lost too, before its stream has reached any of these commands.
+$relay = new_relay('first_successor', "transactional_kafka.failpoints = 'relay-change-passed:wait'");
+start_sending();
+wait_until { query($source, q(SELECT count(*) FROM kafka_relay_lp.message WHERE body::text ~ 'brief_3')) } 'its notes';
+lose_relay($relay, $source);
+query($source, $_) foreach split /\n/, <<'SQL';
+CREATE TABLE passed_4 (LIKE passed); ALTER TABLE passed ATTACH PARTITION passed_4 FOR VALUES FROM (40) TO (50)
+CREATE TABLE stored_4 PARTITION OF stored FOR VALUES FROM (40) TO (50)
+INSERT INTO passed VALUES (41); INSERT INTO stored VALUES (41)
+CREATE TABLE born (id int PRIMARY KEY); INSERT INTO born VALUES (1)
+CREATE TABLE reborn (id int PRIMARY KEY); INSERT INTO reborn VALUES (1); ALTER TABLE reborn ADD n int DEFAULT 1
+SQL
+
 $relay = new_relay('successor');
 start_sending();
+await_sent();
 wait_until { query($relay, q(SELECT relispartition FROM pg_class WHERE relname = 'unreported_1')) eq 'f' } 'the survey';
 query($source, 'INSERT INTO unreported_1 VALUES (12)');
 await_sent();
 
 foreach my $root (qw(passed stored))
 {
-	is(list_ids($root),       'r10 c11 c21', "$root: the root's topic gets the changes from before the DETACH");
-	is(list_ids("${root}_1"), 'c12',         "$root: the detached table's topic gets only the later change");
+	is(list_ids($root), 'r10 c11 c21 c41', "$root: the root's topic gets each change of its partitions once");
+	is(list_ids("${root}_1"), 'c12', "$root: the detached table's topic gets only the later change");
 }
+is(list_ids('born'),     'c1',  'a new table gets no snapshot if the slot has all its rows');
+is(list_ids('reborn'),   'r1',  'a new table gets a snapshot if a migration has changed its rows');
 is(list_ids('stored_2'), 'c22', 'DETACH CONCURRENTLY is followed too');
 is(query($relay, 'SELECT count(*) FROM stored_1'), 3, "the detached table's copy is stored, as its root is");
 is(list_ids('unreported') . ', ' . list_ids('unreported_1'), 'r10 c11, c12', 'the survey finds an unreported DETACH');
@@ -92,7 +108,7 @@ like(join('', list_changes("lp.public.$_")), qr/\A(?!.*secret).*aggregateid/, "$
 is(scalar(() = consume('outbox.event.lp')), 4, 'each event of an outbox comes once');
 is(list_warned('not_sent'), 'outbox_1 outbox_4', "the outbox's former partitions stay out");
 is(query($relay, q(SELECT topic FROM kafka.written_topic WHERE topic ~ 'outbox_')), '', 'no topic has their rows');
-is(list_warned('skipped'), 'dropped_busy widened widened_1',
+is(list_warned('skipped'), 'dropped_busy reborn widened widened_1',
 	'only the tables whose topics lack a change, or have one of the former root, get "skipped"');
 is(list_warned('partition_removed'), 'brief dropped dropped_busy passed stored unreported',
 	'a warning tells of the rows that stay in a topic');

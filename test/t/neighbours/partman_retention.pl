@@ -113,8 +113,10 @@ sub list_warnings
 	lose_relay($relay, $node);
 	query($node, q(UPDATE events SET what = 'last' WHERE id <= 10));
 	is(retire($node, 0) . retire($node, 10, settings => { schema => q('archive') }), '', 'two partitions are retired');
+	query($node, 'INSERT INTO events_p100 VALUES (100)');
 	$relay = $deploy->('successor');
-	is(list_operations('retention_lost.public.events'), 'r' x 10 . 'uu', "the root's topic gets their last changes");
+	is(list_operations('retention_lost.public.events'), 'r' x 10 . 'uuc',
+		"the root's topic gets their last changes, and the row of a new partition once");
 	is(list_operations('retention_lost.public.events_p0'), 'r', 'the retired table is sent as after any other DETACH');
 	is(list_warnings($relay), '', 'no warning calls for a repair');
 	$_->stop foreach $relay, $node;
