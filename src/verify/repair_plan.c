@@ -187,7 +187,12 @@ find_ban(const Facts *facts)
 	return NULL;
 }
 
-/* Returns why stale keys must stay, or NULL.  A pending DETACH CONCURRENTLY counts, though it has no warning yet. */
+/*
+ * Returns why stale keys must stay, or NULL.  A pending DETACH CONCURRENTLY counts, though it has no warning yet.
+ *
+ * The warning of a removed partition counts too, because it can outlast its event in kafka.kept_keys, as when the
+ * partition's records have expired.  That warning would then cause a repair, which sends all expired rows.
+ */
 static const char *
 find_ban_on_deletes(const Facts *facts)
 {
@@ -198,7 +203,7 @@ find_ban_on_deletes(const Facts *facts)
 		return "stale keys stay, because the option auto_repair is \"rows\"";
 	if (((facts->all_kinds | (entry != NULL ? entry->ignored_warnings : 0)) & KIND(TOPIC_SHARED)) != 0)
 		return "stale keys stay, because another database may write to the topic";
-	if (facts->is_detaching)
+	if (facts->is_detaching || (facts->kinds & KIND(PARTITION_REMOVED)) != 0)
 		causes |= TK_LOSS_PARTITION & ~(entry != NULL ? entry->auto_delete : 0);
 	if ((causes & ~(TK_LOSS_TABLE | TK_LOSS_PARTITION)) != 0)
 		return "stale keys stay, because the topic may have their only copy: "

@@ -9,7 +9,7 @@ use KafkaRequest ();
 use Session ();
 use Test::More;
 use TransactionalKafka;
-use Verify qw(plant verification);
+use Verify qw(plant verification verify);
 
 my $node = new_node('main', "client_min_messages = error\n");
 create_server($node);
@@ -43,6 +43,27 @@ is(await_result('toasted'), 'expired: 1 matching, 4 expired, 1 repaired',
 	'a row is sent if only its TOASTed value has expired');
 is(await_result('planted'), 'equal: 2 matching, 2 repaired', 'a row is sent if its key was wrongly deleted');
 warnings_become($node, '', 'no warning of a new column stays');
+
+# The records of an old partition have usually expired before it is dropped, so no comparison finds a stale key.
+query($node, <<'SQL' =~ s/@/$_/gr) foreach qw(aged verified);
+CREATE TABLE @ (id int PRIMARY KEY) PARTITION BY RANGE (id);
+CREATE TABLE @_1 PARTITION OF @ FOR VALUES FROM (1) TO (3);
+CREATE TABLE @_2 PARTITION OF @ DEFAULT;
+INSERT INTO @ SELECT generate_series(1, 5);
+SQL
+create_pipeline($node, 'spared_aged', tables => [qw(aged verified)],
+	options => { auto_repair => 'all', resend_history => \0, topic_partitions => 1 });
+foreach my $table (qw(aged verified))
+{
+	KafkaRequest::empty_partition(broker(), "spared_aged.public.$table") == 0 or die "$table keeps records";
+	query($node, $_) foreach "DROP TABLE ${table}_1", "INSERT INTO $table VALUES (6)";
+	verify($node, 'spared_aged', $table) if $table eq 'verified';
+	query($node, "ALTER TABLE $table ADD urgent boolean DEFAULT false");
+}
+warnings_become($node, qr/\A(?:\w+ partition_removed: stale keys stay, .* lacks "partition_removed"\n?){2}\z/,
+	'a dropped partition asks for no repair, even after a comparison has found no stale key');
+is(list_ids("spared_aged.public.$_"), 'c6 r6', "the topic of $_ gets no old row") foreach qw(aged verified);
+query($node, q(CALL kafka.drop_pipeline('spared_aged')));
 
 if ($node->pg_version >= 15)
 {
