@@ -93,7 +93,9 @@ replace_row(TkHeldRows *held, ListCell *cell, HeapTuple row)
 	if (old != NULL)
 		heap_freetuple(old);
 	if (held->bytes > HELD_BYTES_MAX && list_length(held->rows) > 1)
-		ereport(ERROR, (errcode(ERRCODE_OPERATOR_INTERVENTION), errmsg("the rows of a read are too large")));
+		ereport(ERROR,
+				(errcode(ERRCODE_OPERATOR_INTERVENTION),
+				 errmsg("the rows of one query at the source are too large to keep in memory")));
 }
 
 static void

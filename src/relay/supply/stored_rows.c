@@ -59,7 +59,9 @@ find_row(Relation copy, TkTextRows key, char *printed)
 	deconstruct_array(DatumGetArrayTypeP(OidInputFunctionCall(F_ARRAY_IN, printed, TEXTOID, -1)), TEXTOID, -1, false,
 					  TYPALIGN_INT, &parts, NULL, &nparts);
 	if (nparts != key.nrows || tk_int_at(key, 0, 1) == 0)
-		ereport(ERROR, (errcode(ERRCODE_DATA_EXCEPTION), errmsg("the table has another key")));
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_EXCEPTION),
+				 errmsg("the key of a requested row no longer fits the key columns of its table")));
 	for (int i = 0; i < nparts; i++)
 	{
 		int			place = (int) tk_int_at(key, i, 0) - 1;

@@ -69,7 +69,9 @@ open_copy(TkStreamedChange *change)
 	{
 		logicalrep_rel_close(change->map, NoLock);
 		if (tk_is_backlog)
-			ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("a column has got NOT NULL since")));
+			ereport(ERROR,
+					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+					 errmsg("an earlier change has null in a column that is now NOT NULL")));
 		tk_follow_relation(change->table->relation, nullable);
 		tk_outdate_streamed_tables();
 		change->map = logicalrep_rel_open(tk_get_streamed_table(change->table->id)->id, RowExclusiveLock);

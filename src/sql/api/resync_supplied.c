@@ -130,7 +130,7 @@ check_scan(TkSourceScan *scan)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not send all matching rows of table %s", tk_qualified_name(scan->leaf)),
-				 errdetail("The table was changed meanwhile, or the relay has doubts about it."),
+				 errdetail("The table was altered meanwhile, or the relay must first compare it with the source."),
 				 errhint("Repeat the call when the view kafka.relay_tables shows that the table is ready.")));
 	if (failure != NULL || scan->key.n == 0)
 		ereport(ERROR,
