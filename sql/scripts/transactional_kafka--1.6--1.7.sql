@@ -99,7 +99,8 @@ RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	other jsonb;
 BEGIN
-	INSERT INTO kafka.relay_lost_note SELECT n -> 'note', NOT n ? 'until' FROM jsonb_array_elements(notes) n;
+	INSERT INTO kafka.relay_lost_note
+	SELECT (n -> 'note') || (n - 'note'), NOT n ? 'until' FROM jsonb_array_elements(notes) n;
 	DELETE FROM kafka.relay_heir;
 	INSERT INTO kafka.relay_heir (name)
 	SELECT note ->> 'pipeline' FROM kafka.relay_lost_note WHERE is_current AND note ->> 'is' = 'pipeline';
@@ -988,7 +989,7 @@ BEGIN
 
 	-- An inherited warning keeps the state of its repair, so that auto_repair doesn't repeat a finished one.  The
 	-- member 0 marks a warning whose only cause is a rewrite (../rewrites.c).
-	FOR w IN SELECT * FROM kafka.relay_list_heirs_warnings(p, gap) LOOP
+	FOR w IN SELECT * FROM kafka.relay_list_heirs_warnings(p, gap, sent) LOOP
 		PERFORM kafka.relay_warn(id, w.root, w.kind, w.why, w.members);
 		UPDATE kafka.warning
 		SET member = CASE WHEN w.repair ? 'only_rewritten' AND member = w.root THEN 0 ELSE member END,
@@ -1442,8 +1443,8 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_differences(kafka.pipeline) IS
 'internal: how a pipeline differs from the lost one';
 
-CREATE FUNCTION kafka.relay_list_heirs_warnings(p kafka.pipeline, gap text, OUT root regclass, OUT kind text,
-	OUT why text, OUT members regclass[], OUT repair jsonb)
+CREATE FUNCTION kafka.relay_list_heirs_warnings(p kafka.pipeline, gap text, sent pg_lsn, OUT root regclass,
+	OUT kind text, OUT why text, OUT members regclass[], OUT repair jsonb)
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH debts AS MATERIALIZED (SELECT * FROM kafka.relay_list_debts(p)), lost AS (
 		SELECT c.*, coalesce(r."table", to_regclass(t.note ->> 'name')) AS root,
@@ -1487,15 +1488,16 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL
 		FROM lost LEFT JOIN kafka.relay_table t ON t.source_oid = id
 		WHERE NOT EXISTS (SELECT FROM debts d WHERE d.root = lost.root AND d.copy = t."table")
-			AND NOT is_dropped_partition
+			AND NOT is_dropped_partition AND ((note ->> 'until')::pg_lsn <= sent) IS NOT TRUE
 			AND (t."table" IS NOT NULL OR (is_current AND root NOT IN (SELECT root FROM debts WHERE is_outbox))))
 	SELECT root, kind, (array_agg(why ORDER BY rank))[1],
 		CASE WHEN bool_and(member IS NOT NULL) THEN array_agg(member) ELSE '{}' END,
 		CASE WHEN bool_and(rank = 2) THEN (SELECT note -> 'repairs' -> kind FROM debts WHERE copy = causes.root) END
 	FROM causes WHERE root IN (SELECT root FROM debts) GROUP BY 1, 2 ORDER BY 1, 2
 $$;
-COMMENT ON FUNCTION kafka.relay_list_heirs_warnings(kafka.pipeline, text) IS 'internal: the warnings of an heir';
-REVOKE ALL ON FUNCTION kafka.relay_list_heirs_warnings(kafka.pipeline, text) FROM PUBLIC;
+COMMENT ON FUNCTION kafka.relay_list_heirs_warnings(kafka.pipeline, text, pg_lsn) IS
+'internal: the warnings of an heir';
+REVOKE ALL ON FUNCTION kafka.relay_list_heirs_warnings(kafka.pipeline, text, pg_lsn) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_list_notes() RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$

@@ -4,7 +4,7 @@
 -- "A lost relay" in ../README has the steps and tells why no change is lost or sent twice.  These words are used here:
 --
 --   notes     JSON objects in which the lost relay has described its pipelines at the source (notes.sql).  During the
---             adoption they are in kafka.relay_lost_note
+--             adoption they are in kafka.relay_lost_note, where an outdated note has the position of its end as "until"
 --   heir      a new pipeline that continues the lost pipeline of the same name (heirs.sql)
 --   backlog   the changes in the slot that committed before the new relay read the source's catalog
 --
@@ -92,7 +92,8 @@ RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	other jsonb;
 BEGIN
-	INSERT INTO kafka.relay_lost_note SELECT n -> 'note', NOT n ? 'until' FROM jsonb_array_elements(notes) n;
+	INSERT INTO kafka.relay_lost_note
+	SELECT (n -> 'note') || (n - 'note'), NOT n ? 'until' FROM jsonb_array_elements(notes) n;
 	DELETE FROM kafka.relay_heir;
 	INSERT INTO kafka.relay_heir (name)
 	SELECT note ->> 'pipeline' FROM kafka.relay_lost_note WHERE is_current AND note ->> 'is' = 'pipeline';

@@ -329,7 +329,8 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_debts(kafka.pipeline) IS 'internal: the work that a lost pipeline has left';
 
 -- Returns the warnings with which an heir begins, one for each table and kind.  "gap" says why all tables may lack
--- changes, or is null.  If a warning has several causes, "why" tells the one with the lowest rank:
+-- changes, or is null.  Kafka has the source's transactions before "sent".  If a warning has several causes, "why"
+-- tells the one with the lowest rank:
 --
 --   1   the gap
 --   2   the lost pipeline had this warning
@@ -340,11 +341,12 @@ COMMENT ON FUNCTION kafka.relay_list_debts(kafka.pipeline) IS 'internal: the wor
 --
 -- The root's topic doesn't depend on what has become of a partition that the backlog will detach (detached.sql).  A
 -- dropped partition only leaves its rows in that topic, unless kafka.relay_warn_of_backlog() meets one of its changes.
+-- If the lost relay has followed a DETACH, the root lacks nothing once Kafka has passed the end of the older note.
 --
 -- "members" lists the copies that the warning concerns, and is empty if it concerns the whole table.  "repair" tells
 -- how far auto_repair had come on the lost relay.  It is null if the warning has any cause but that of rank 2.
-CREATE FUNCTION kafka.relay_list_heirs_warnings(p kafka.pipeline, gap text, OUT root regclass, OUT kind text,
-	OUT why text, OUT members regclass[], OUT repair jsonb)
+CREATE FUNCTION kafka.relay_list_heirs_warnings(p kafka.pipeline, gap text, sent pg_lsn, OUT root regclass,
+	OUT kind text, OUT why text, OUT members regclass[], OUT repair jsonb)
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH debts AS MATERIALIZED (SELECT * FROM kafka.relay_list_debts(p)), lost AS (
 		SELECT c.*, coalesce(r."table", to_regclass(t.note ->> 'name')) AS root,
@@ -388,14 +390,15 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 		SELECT 6, root, 'skipped', 'it was migrated while its relay was lost', NULL
 		FROM lost LEFT JOIN kafka.relay_table t ON t.source_oid = id
 		WHERE NOT EXISTS (SELECT FROM debts d WHERE d.root = lost.root AND d.copy = t."table")
-			AND NOT is_dropped_partition
+			AND NOT is_dropped_partition AND ((note ->> 'until')::pg_lsn <= sent) IS NOT TRUE
 			AND (t."table" IS NOT NULL OR (is_current AND root NOT IN (SELECT root FROM debts WHERE is_outbox))))
 	SELECT root, kind, (array_agg(why ORDER BY rank))[1],
 		CASE WHEN bool_and(member IS NOT NULL) THEN array_agg(member) ELSE '{}' END,
 		CASE WHEN bool_and(rank = 2) THEN (SELECT note -> 'repairs' -> kind FROM debts WHERE copy = causes.root) END
 	FROM causes WHERE root IN (SELECT root FROM debts) GROUP BY 1, 2 ORDER BY 1, 2
 $$;
-COMMENT ON FUNCTION kafka.relay_list_heirs_warnings(kafka.pipeline, text) IS 'internal: the warnings of an heir';
+COMMENT ON FUNCTION kafka.relay_list_heirs_warnings(kafka.pipeline, text, pg_lsn) IS
+'internal: the warnings of an heir';
 
 -- Gives an heir its warnings, snapshots and position, after which the stream need not wait for it.  The worker calls
 -- this when it has fenced the lost pipeline, whose progress record is then final.
@@ -421,7 +424,7 @@ BEGIN
 
 	-- An inherited warning keeps the state of its repair, so that auto_repair doesn't repeat a finished one.  The
 	-- member 0 marks a warning whose only cause is a rewrite (../rewrites.c).
-	FOR w IN SELECT * FROM kafka.relay_list_heirs_warnings(p, gap) LOOP
+	FOR w IN SELECT * FROM kafka.relay_list_heirs_warnings(p, gap, sent) LOOP
 		PERFORM kafka.relay_warn(id, w.root, w.kind, w.why, w.members);
 		UPDATE kafka.warning
 		SET member = CASE WHEN w.repair ? 'only_rewritten' AND member = w.root THEN 0 ELSE member END,

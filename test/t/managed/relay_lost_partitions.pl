@@ -118,4 +118,34 @@ query($source, "ALTER TABLE $_ ADD PRIMARY KEY (id); UPDATE $_ SET id = id") for
 await_sent();
 is(list_ids($_), 'c1 u1', "the $_ table gets its updates once it has a key") foreach qw(matched named);
 
+# The relay follows two DETACHes before it is lost. A paused pipeline holds the slot, so the outdated notes stay.
+sub detach_until_noted
+{
+	my ($root, $partition) = @_;
+
+	query($source, "ALTER TABLE $root DETACH PARTITION $partition");
+	wait_until { query($source, <<"SQL") } "the note on $partition";
+SELECT count(*) FROM kafka_relay_lp.message
+WHERE body \@> '{"note": {"is": "copy", "pipeline": "lp", "name": "public.$partition"}}'
+	AND NOT (body ? 'until' OR body -> 'note' ? 'attached')
+SQL
+	return;
+}
+
+create_pipeline($relay, 'lp_paused');
+query($relay, $_) foreach q(SELECT kafka.dismiss_warnings('lp')), q(CALL kafka.pause('lp_paused'));
+detach_until_noted('passed', 'passed_2');
+query($source, 'INSERT INTO born VALUES (2)');
+wait_until { list_ids('born') eq 'c1 c2' } 'a change after the note';
+query($relay, q(CALL kafka.pause('lp')));
+query($source, 'INSERT INTO stored VALUES (31)');
+detach_until_noted('stored', 'stored_3');
+lose_relay($relay, $source);
+
+$relay = new_relay('last_successor');
+start_sending();
+query($relay, q(SELECT kafka.forget_lost_pipeline('lp_paused')));
+await_sent();
+is(list_warned('skipped'), 'stored', 'a DETACH before the loss gives "skipped" only if Kafka may lack earlier changes');
+
 done_testing();
