@@ -281,7 +281,7 @@ review_identity(TkReview *review, TkWarningKind kind)
 		return false;
 	tk_add_finding(review, kind,
 				   psprintf("updates and deletes of table %s %s, because %s%s", tk_qualified_name(member),
-							withheld ? "are not sent" : "will fail", cause,
+							withheld || tk_gets_only_inserts(member) ? "are not sent" : "will fail", cause,
 							withheld && member != table->relid && membership->filter != NULL ?
 							"; with the option where that holds for all partitions" : ""), hint);
 	return true;

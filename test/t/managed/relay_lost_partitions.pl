@@ -47,6 +47,8 @@ start_sending();
 await_sent();
 query($source, "ALTER TABLE $_ DROP CONSTRAINT ${_}_pkey") foreach qw(matched named);
 await_sent();
+like(query($relay, q(SELECT reason FROM kafka.warnings WHERE "table" = 'named'::regclass AND kind = 'no_key')),
+	qr/^updates and deletes of table public.named are not sent/, 'a relay claims no failing writes');
 await_notes($source);
 lose_relay($relay, $source);
 
