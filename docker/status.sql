@@ -1,5 +1,5 @@
--- "kafka-relay status": follows health.sql with lag, progress and warnings.  Each list has at most five rows, so that
--- all fits on a screen.
+-- "kafka-relay status": follows health.sql with lag, progress and warnings.  Each list has five rows at most, so that
+-- all fits on a screen.  But each kind of warning gets a row, so that many warnings of one kind hide no other.
 
 \if :has_extension
 	\pset format aligned
@@ -17,25 +17,29 @@
 
 	\pset format unaligned
 	\pset tuples_only on
-	WITH item (list, view, line) AS (
-		SELECT 1, 'kafka.relay_progress', concat_ws(', ', format('table %s: %s', "table", phase),
+	WITH item (list, view, kind, line) AS (
+		SELECT 1, 'kafka.relay_progress', '', concat_ws(', ', format('table %s: %s', "table", phase),
 			rows_done || coalesce(' of about ' || rows_total, '') || ' rows',
 			round(remaining_seconds::numeric) || ' s left')
 		FROM kafka.relay_progress WHERE phase <> 'done'
 		UNION ALL
-		SELECT 2, 'kafka.stat_progress_snapshots', concat_ws(', ',
+		SELECT 2, 'kafka.stat_progress_snapshots', '', concat_ws(', ',
 			format('pipeline "%s": snapshot of table %s', pipeline, "table"), rows || ' rows',
 			100 * blocks_done / nullif(blocks_total, 0) || ' %', date_trunc('second', remaining) || ' left',
 			'waits for ' || waits_for)
 		FROM kafka.stat_progress_snapshots
 		UNION ALL
-		SELECT 3, 'kafka.warnings',
+		SELECT 3, 'kafka.warnings', kind,
 			concat(format('WARNING:  pipeline "%s", %s: %s', pipeline, kind, reason), E'\nHINT:  ' || hint)
 		FROM kafka.warnings
 		UNION ALL
-		SELECT 4, 'kafka.pipelines', format('pipeline "%s" is not in the settings', pipeline)
-		FROM kafka.pipelines WHERE NOT :'memory'::jsonb -> 'applied_pipelines' ? pipeline)
-	SELECT array_to_string((array_agg(line ORDER BY line))[:5], E'\n')
-		|| CASE WHEN count(*) > 5 THEN format(E'\n... and %s more in %s', count(*) - 5, view) ELSE '' END
-	FROM item GROUP BY list, view ORDER BY list;
+		SELECT 4, 'kafka.pipelines', '', format('pipeline "%s" is not in the settings', pipeline)
+		FROM kafka.pipelines WHERE NOT :'memory'::jsonb -> 'applied_pipelines' ? pipeline
+	), grouped AS (
+		SELECT list, view, array_agg(line ORDER BY place, line) AS lines, greatest(5, count(DISTINCT kind)) AS shown
+		FROM (SELECT *, row_number() OVER (PARTITION BY list, kind ORDER BY line) AS place FROM item) placed
+		GROUP BY list, view)
+	SELECT array_to_string(lines[:shown], E'\n') || CASE WHEN cardinality(lines) > shown
+		THEN format(E'\n... and %s more in %s', cardinality(lines) - shown, view) ELSE '' END
+	FROM grouped ORDER BY list;
 \endif

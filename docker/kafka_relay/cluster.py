@@ -18,6 +18,11 @@ READ_OPTIONS = {
 }
 INVALID_OPTION_NAME = "HV00D"
 
+FIND_WAITING_FOR_KEY = """
+SELECT 1 FROM kafka.pipeline p JOIN kafka.relay_heir h USING (pipeline_id), kafka.relay_list_lost(p.name, 'pipeline')
+WHERE kafka.relay_awaits(h) AND NOT is_accepted AND is_current
+    AND note ->> 'mask_key' <> kafka.relay_digest_mask_key(p)"""
+
 
 def choose_holder(session: Session, name: str, given: Property) -> str:
     """The extension knows which properties are secrets. JSON in a variable has chosen the holder itself."""
@@ -78,7 +83,9 @@ class Cluster:
                 for name in list_differing_defaults(defaults, self.settings.kafka, earlier, present)]
 
     def list_objections(self) -> list[Objection]:
-        if "mask_key" in self.present[MAPPING] and "mask_key" in self.find_changes(MAPPING):
+        """After a lost volume a wrong mask_key has made no hash, because the pipelines wait for the former key."""
+        if ("mask_key" in self.present[MAPPING] and "mask_key" in self.find_changes(MAPPING)
+                and not self.session.run(FIND_WAITING_FOR_KEY)):
             return [Objection('"mask_key" would change or go, and with it all hashes')]
         return []
 

@@ -238,10 +238,11 @@ source:
   set_replica_identity: true
 kafka:
   bootstrap.servers: ${BROKERS}
+  mask_key: the_first_key_01234567890123456789
 pipelines:
   twice_masked:
     exclude: public\.staff
-    column_rules: [{pattern: '.*[.]ssn', mask: omit}]
+    column_rules: [{pattern: '.*[.]ssn', mask: hash}]
   twice_clear:
     include: public\.t
 END
@@ -268,6 +269,20 @@ unlike($second->read_log, qr/agree with the file/, 'the log does not claim that 
 $second->write_file($file);
 like($second->run_script(['apply']), qr/^0: /, 'the restored file needs no permission');
 $second->health_becomes(qr/^0: healthy\n(?!.*sends nothing)/s, 'the restored file brings the pipelines back');
+
+$second->lose_volume;
+$second->write_file($file =~ s/the_first_key/the_wrong_key/r);
+$second->start;
+$second->log_shows(qr/The lost pipeline had another mask_key/, 'an empty volume names a wrong mask_key');
+$second->write_file($file);
+like($second->run_script(['apply']), qr/^0: /, 'the restored mask_key needs no permission');
+$second->health_becomes(qr/^0: healthy\n(?!.*sends nothing)/s, 'the restored mask_key brings the pipelines back');
+
+query($source, "CREATE TABLE keyless_$_ (id int)", database => 'staging') foreach 1 .. 6;
+query($source, 'TRUNCATE t', database => 'staging');
+catch_up($second->{node});
+like($second->run_script(['status']), qr/no_key: .* truncated: .*and \d+ more in kafka.warnings/s,
+	'many warnings of one kind hide no other kind in the status');
 $second->kill_all;
 
 unlike(slurp_file($_), qr/not_to_be_shown/, 'no secret is in ' . s{.*/}{}r)
