@@ -123,7 +123,7 @@ BEGIN
 	UPDATE kafka.relay SET heartbeat = jsonb_build_object('proven', history), adoption = jsonb_build_object(
 		'confirmed', confirmed, 'described', described, 'trusted',
 			kafka.relay_find_trusted(history, timelines, described));
-	PERFORM kafka.relay_reattach_noted() FROM kafka.relay WHERE released IS NULL AND confirmed < described;
+	PERFORM kafka.relay_reattach_noted(confirmed) FROM kafka.relay WHERE released IS NULL AND confirmed < described;
 	PERFORM kafka.relay_adopt_copies(shapes);
 END $$;
 COMMENT ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) IS 'internal: begins an adoption';
@@ -180,7 +180,8 @@ BEGIN
 	-- description must lose its parent, because a Relation message builds on that description.
 	IF received ? 'partitions' THEN
 		WITH unlisted AS (
-			UPDATE kafka.relay_table t SET description = description - '{parents, bound, digest}'::text[]
+			UPDATE kafka.relay_table t
+			SET description = description - '{parents, bound, digest}'::text[] || kafka.relay_date_detach(description)
 			FROM pg_inherits i
 			WHERE t."table" = i.inhrelid AND i.inhparent = relid
 				AND t.source_oid NOT IN (SELECT jsonb_array_elements_text(received -> 'partitions')::oid)
@@ -890,6 +891,35 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_create_extension(name) IS 'internal: creates a trusted extension';
 
+CREATE FUNCTION kafka.relay_date_detach(attached jsonb) RETURNS jsonb
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN attached ? 'bound' AND pg_replication_origin_session_is_setup()
+		THEN jsonb_build_object('detached', jsonb_build_object(
+			'after', pg_replication_origin_session_progress(false), 'from', attached #> '{parents, 0}'))
+		ELSE '{}' END
+$$;
+COMMENT ON FUNCTION kafka.relay_date_detach(jsonb) IS 'internal: where the stream detaches a partition';
+REVOKE ALL ON FUNCTION kafka.relay_date_detach(jsonb) FROM PUBLIC;
+
+CREATE OR REPLACE FUNCTION kafka.relay_date_table(copy regclass, earlier jsonb, received jsonb) RETURNS jsonb
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF NOT received ? 'xid' THEN
+		RETURN '{}';
+	END IF;
+	RETURN jsonb_strip_nulls(jsonb_build_object(
+		'altered_by', CASE WHEN EXISTS (
+				SELECT FROM unnest('{schema, name, columns, primary_key, identity, identity_index}'::text[]) part
+				WHERE earlier -> part IS DISTINCT FROM received -> part)
+			THEN received -> 'xid' ELSE earlier -> 'altered_by' END,
+		'attached_by', CASE WHEN received ? 'bound' AND NOT EXISTS (SELECT FROM pg_inherits
+				WHERE inhrelid = copy AND inhparent = ANY (kafka.relay_list_parents(received)::oid[]))
+			THEN received -> 'xid' ELSE earlier -> 'attached_by' END,
+		'detached', CASE WHEN NOT received ? 'bound'
+			THEN coalesce(kafka.relay_date_detach(earlier) -> 'detached', earlier -> 'detached') END));
+END $$;
+COMMENT ON FUNCTION kafka.relay_date_table(regclass, jsonb, jsonb) IS 'internal: who has altered and attached a table';
+
 CREATE FUNCTION kafka.relay_digest_by_names(d jsonb) RETURNS text
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT md5(ROW(d -> 'primary_key', d -> 'identity', d -> 'identity_index', d -> 'inserts_only', d ? 'membership',
@@ -1297,6 +1327,22 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_format_type(jsonb) IS 'internal: the type of a copy''s column';
 
+CREATE FUNCTION kafka.relay_has_own_options(id integer, t kafka.relay_table) RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (
+		SELECT FROM kafka.pipeline_table own CROSS JOIN jsonb_each(jsonb_strip_nulls(own.options))
+			LEFT JOIN kafka.pipeline_table root ON root.pipeline_id = id AND root."table" = (
+				SELECT pg_partition_root("table") FROM kafka.relay_table
+				WHERE source_oid = (t.description #>> '{detached, from}')::oid)
+		WHERE own.pipeline_id = id AND own."table" = t."table" AND CASE key
+			WHEN 'mask' THEN NOT coalesce(root.options -> key, '{}')
+				@> (value - ARRAY(SELECT jsonb_object_keys(own.kept_hidden)))
+			ELSE value IS DISTINCT FROM root.options -> key END)
+$$;
+COMMENT ON FUNCTION kafka.relay_has_own_options(integer, kafka.relay_table) IS
+'internal: whether the user has given options to a detached partition';
+REVOKE ALL ON FUNCTION kafka.relay_has_own_options(integer, kafka.relay_table) FROM PUBLIC;
+
 CREATE FUNCTION kafka.relay_is_auto(store jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT store #>> '{}' ~ '^auto($|[|])'
@@ -1582,6 +1628,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
 		'attached', CASE WHEN t.description ? 'bound' THEN jsonb_build_object('parents', t.description -> 'parents',
 			'bound', t.description -> 'bound', 'attached_by', t.description -> 'attached_by') END,
+		'detached_after', CASE WHEN NOT t.description ? 'detached' THEN NULL
+			WHEN root IS NULL OR NOT kafka.relay_has_own_options(p.pipeline_id, t)
+			THEN t.description #> '{detached, after}' END,
 		'cancelled', nullif(s.cancelled, false),
 		'held_back', nullif(root IS NULL AND (t.description ? 'bound' OR copy IN (
 			SELECT "table" FROM kafka.pipeline_table
@@ -1726,16 +1775,26 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_reattach(jsonb, jsonb) IS 'internal: attaches a partition that the source has detached';
 REVOKE ALL ON FUNCTION kafka.relay_reattach(jsonb, jsonb) FROM PUBLIC;
 
-CREATE FUNCTION kafka.relay_reattach_noted() RETURNS void
+CREATE FUNCTION kafka.relay_reattach_noted(confirmed pg_lsn) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t record;
 BEGIN
-	PERFORM kafka.relay_reattach(description, attached) FROM (
-		SELECT DISTINCT description, note -> 'attached' AS attached
+	FOR t IN
+		SELECT DISTINCT ON (source_oid) description, note, is_current
 		FROM kafka.relay_table JOIN kafka.relay_lost_note ON source_oid = (note ->> 'oid')::oid
-		WHERE is_current AND note ? 'attached' AND NOT description ? 'parents') detached;
+		WHERE note ? 'attached' AND NOT description ? 'parents' AND (is_current OR note -> 'oid' IN (
+			SELECT note -> 'oid' FROM kafka.relay_lost_note WHERE is_current AND note ->> 'is' = 'copy'
+			GROUP BY 1 HAVING bool_and((confirmed <= (note ->> 'detached_after')::pg_lsn) IS TRUE)))
+		ORDER BY source_oid, (note ->> 'until')::pg_lsn DESC
+	LOOP
+		IF kafka.relay_reattach(t.description, t.note -> 'attached') AND NOT t.is_current THEN
+			PERFORM kafka.relay_revert_notes(t.note -> 'oid');
+		END IF;
+	END LOOP;
 END $$;
-COMMENT ON FUNCTION kafka.relay_reattach_noted() IS 'internal: attaches the partitions that the lost relay had';
-REVOKE ALL ON FUNCTION kafka.relay_reattach_noted() FROM PUBLIC;
+COMMENT ON FUNCTION kafka.relay_reattach_noted(pg_lsn) IS 'internal: attaches the partitions that the lost relay had';
+REVOKE ALL ON FUNCTION kafka.relay_reattach_noted(pg_lsn) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_release(subscription oid) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
@@ -1787,17 +1846,42 @@ COMMENT ON FUNCTION kafka.relay_replay_attach(jsonb) IS 'internal: follows an AT
 REVOKE ALL ON FUNCTION kafka.relay_replay_attach(jsonb) FROM PUBLIC;
 
 CREATE FUNCTION kafka.relay_replay_detach(parent jsonb) RETURNS void
-LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT kafka.relay_follow(jsonb_build_object('descriptions',
-		jsonb_agg(description - '{parents, bound, attached_by, reattached}'::text[])))
-	FROM pg_inherits JOIN kafka.relay_table ON "table" = inhrelid
-	WHERE inhparent = (SELECT "table" FROM kafka.relay_table WHERE source_oid = (parent ->> 'oid')::oid)
-		AND description ? 'reattached' AND NOT parent -> 'partitions' @> to_jsonb(source_oid::bigint)
-		AND kafka.relay_has_seen(parent, description ->> 'attached_by')
-	HAVING count(*) > 0
-$$;
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	copies regclass[] := ARRAY(
+		SELECT "table" FROM pg_inherits JOIN kafka.relay_table ON "table" = inhrelid
+		WHERE inhparent = (SELECT "table" FROM kafka.relay_table WHERE source_oid = (parent ->> 'oid')::oid)
+			AND description ? 'reattached' AND NOT parent -> 'partitions' @> to_jsonb(source_oid::bigint)
+			AND kafka.relay_has_seen(parent, description ->> 'attached_by'));
+BEGIN
+	IF copies = '{}' THEN
+		RETURN;
+	END IF;
+	PERFORM kafka.relay_follow(jsonb_build_object('descriptions', ARRAY(
+		SELECT description - '{parents, bound, attached_by, reattached}'::text[] || kafka.relay_date_detach(description)
+		FROM kafka.relay_table WHERE "table" = ANY (copies))));
+	PERFORM kafka.relay_set_snapshot(pipeline_id, "table", false)
+	FROM kafka.relay_table JOIN kafka.snapshot USING ("table") JOIN kafka.relay_heir h USING (pipeline_id),
+		kafka.relay_list_lost(h.name, 'copy')
+	WHERE "table" = ANY (copies) AND finished_at IS NULL AND id = source_oid
+		AND note ?& '{detached_after, root}' AND NOT note ?| '{until, unfinished}';
+END $$;
 COMMENT ON FUNCTION kafka.relay_replay_detach(jsonb) IS 'internal: follows a DETACH in the backlog';
 REVOKE ALL ON FUNCTION kafka.relay_replay_detach(jsonb) FROM PUBLIC;
+
+CREATE FUNCTION kafka.relay_revert_notes(id jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	UPDATE kafka.relay_lost_note SET is_current = note IN (
+		SELECT DISTINCT ON (note -> 'pipeline') note FROM kafka.relay_lost_note
+		WHERE note -> 'oid' = id AND note ? 'attached' ORDER BY note -> 'pipeline', (note ->> 'until')::pg_lsn DESC)
+	WHERE note -> 'oid' = id AND note ->> 'is' = 'copy';
+
+	DELETE FROM kafka.relay_lost_note WHERE note -> 'oid' = id AND note ->> 'is' = 'table' AND note -> 'pipeline' IN (
+		SELECT note -> 'pipeline' FROM kafka.relay_lost_note
+		WHERE is_current AND note -> 'oid' = id AND note ? 'attached' AND note -> 'root' IS DISTINCT FROM id);
+$$;
+COMMENT ON FUNCTION kafka.relay_revert_notes(jsonb) IS 'internal: goes back to the notes from before a DETACH';
+REVOKE ALL ON FUNCTION kafka.relay_revert_notes(jsonb) FROM PUBLIC;
 
 CREATE OR REPLACE FUNCTION kafka.relay_set_store(wanted jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$

@@ -116,7 +116,7 @@ BEGIN
 	UPDATE kafka.relay SET heartbeat = jsonb_build_object('proven', history), adoption = jsonb_build_object(
 		'confirmed', confirmed, 'described', described, 'trusted',
 			kafka.relay_find_trusted(history, timelines, described));
-	PERFORM kafka.relay_reattach_noted() FROM kafka.relay WHERE released IS NULL AND confirmed < described;
+	PERFORM kafka.relay_reattach_noted(confirmed) FROM kafka.relay WHERE released IS NULL AND confirmed < described;
 	PERFORM kafka.relay_adopt_copies(shapes);
 END $$;
 COMMENT ON FUNCTION kafka.relay_adopt(jsonb, jsonb, pg_lsn, pg_lsn, text, text) IS 'internal: begins an adoption';

@@ -1,5 +1,5 @@
 -- detached.sql
---	  Lets a new relay follow a DETACH PARTITION that the source has run while the former relay was lost.
+--	  Lets a new relay follow a DETACH PARTITION that is in the backlog of the slot that it has adopted.
 --
 --	UPDATE visits SET paid = true WHERE day = '2026-01-01';		-- belongs in the topic of visits
 --	ALTER TABLE visits DETACH PARTITION visits_2026_01;
@@ -9,6 +9,37 @@
 -- what they would have seen on the lost relay.  A partition that is younger than the notes is attached when the
 -- backlog reaches its ATTACH.  That is early enough for its root's masks, because no snapshot sends a row before the
 -- backlog has ended.  adoption.sql explains "notes" and "backlog".
+--
+-- The lost relay may itself have followed the DETACH while its pipelines were behind, as during an outage of Kafka.
+-- Its last notes then tell where the DETACH is in the stream, and the new relay goes back to the notes from before.
+
+-- Returns the field "detached" for the description of a copy that the stream is detaching from its parents.  Its
+-- position is the end of the previous transaction, so a slot has the DETACH if the slot has not passed that position.
+CREATE FUNCTION kafka.relay_date_detach(attached jsonb) RETURNS jsonb
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN attached ? 'bound' AND pg_replication_origin_session_is_setup()
+		THEN jsonb_build_object('detached', jsonb_build_object(
+			'after', pg_replication_origin_session_progress(false), 'from', attached #> '{parents, 0}'))
+		ELSE '{}' END
+$$;
+COMMENT ON FUNCTION kafka.relay_date_detach(jsonb) IS 'internal: where the stream detaches a partition';
+
+-- Returns whether a detached table has options that it has not got from its former root or as kept masks.  A new relay
+-- would lose these options if it went back to the older notes, and might then reveal a column.
+CREATE FUNCTION kafka.relay_has_own_options(id integer, t kafka.relay_table) RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (
+		SELECT FROM kafka.pipeline_table own CROSS JOIN jsonb_each(jsonb_strip_nulls(own.options))
+			LEFT JOIN kafka.pipeline_table root ON root.pipeline_id = id AND root."table" = (
+				SELECT pg_partition_root("table") FROM kafka.relay_table
+				WHERE source_oid = (t.description #>> '{detached, from}')::oid)
+		WHERE own.pipeline_id = id AND own."table" = t."table" AND CASE key
+			WHEN 'mask' THEN NOT coalesce(root.options -> key, '{}')
+				@> (value - ARRAY(SELECT jsonb_object_keys(own.kept_hidden)))
+			ELSE value IS DISTINCT FROM root.options -> key END)
+$$;
+COMMENT ON FUNCTION kafka.relay_has_own_options(integer, kafka.relay_table) IS
+'internal: whether the user has given options to a detached partition';
 
 -- Attaches the copy of a former partition, and returns whether that has succeeded.  It fails if the columns differ by
 -- now, or if another partition has taken the bound.  "attached" is like that field of a note.
@@ -29,16 +60,42 @@ EXCEPTION WHEN syntax_error_or_access_rule_violation OR feature_not_supported OR
 END $$;
 COMMENT ON FUNCTION kafka.relay_reattach(jsonb, jsonb) IS 'internal: attaches a partition that the source has detached';
 
--- Attaches the copies that the notes show as partitions.  If one fails, heirs.sql gives its root the warning "skipped".
-CREATE FUNCTION kafka.relay_reattach_noted() RETURNS void
+-- Makes the notes from before a table's DETACH the current ones.  The note on the table as one that a pipeline sends is
+-- deleted, or its masks would count for the root.  A partition that had a topic of its own keeps that note.
+CREATE FUNCTION kafka.relay_revert_notes(id jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	UPDATE kafka.relay_lost_note SET is_current = note IN (
+		SELECT DISTINCT ON (note -> 'pipeline') note FROM kafka.relay_lost_note
+		WHERE note -> 'oid' = id AND note ? 'attached' ORDER BY note -> 'pipeline', (note ->> 'until')::pg_lsn DESC)
+	WHERE note -> 'oid' = id AND note ->> 'is' = 'copy';
+
+	DELETE FROM kafka.relay_lost_note WHERE note -> 'oid' = id AND note ->> 'is' = 'table' AND note -> 'pipeline' IN (
+		SELECT note -> 'pipeline' FROM kafka.relay_lost_note
+		WHERE is_current AND note -> 'oid' = id AND note ? 'attached' AND note -> 'root' IS DISTINCT FROM id);
+$$;
+COMMENT ON FUNCTION kafka.relay_revert_notes(jsonb) IS 'internal: goes back to the notes from before a DETACH';
+
+-- Attaches the copies that were partitions at the slot's position "confirmed".  If one fails, heirs.sql gives its root
+-- the warning "skipped".
+CREATE FUNCTION kafka.relay_reattach_noted(confirmed pg_lsn) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	t record;
 BEGIN
-	PERFORM kafka.relay_reattach(description, attached) FROM (
-		SELECT DISTINCT description, note -> 'attached' AS attached
+	FOR t IN
+		SELECT DISTINCT ON (source_oid) description, note, is_current
 		FROM kafka.relay_table JOIN kafka.relay_lost_note ON source_oid = (note ->> 'oid')::oid
-		WHERE is_current AND note ? 'attached' AND NOT description ? 'parents') detached;
+		WHERE note ? 'attached' AND NOT description ? 'parents' AND (is_current OR note -> 'oid' IN (
+			SELECT note -> 'oid' FROM kafka.relay_lost_note WHERE is_current AND note ->> 'is' = 'copy'
+			GROUP BY 1 HAVING bool_and((confirmed <= (note ->> 'detached_after')::pg_lsn) IS TRUE)))
+		ORDER BY source_oid, (note ->> 'until')::pg_lsn DESC
+	LOOP
+		IF kafka.relay_reattach(t.description, t.note -> 'attached') AND NOT t.is_current THEN
+			PERFORM kafka.relay_revert_notes(t.note -> 'oid');
+		END IF;
+	END LOOP;
 END $$;
-COMMENT ON FUNCTION kafka.relay_reattach_noted() IS 'internal: attaches the partitions that the lost relay had';
+COMMENT ON FUNCTION kafka.relay_reattach_noted(pg_lsn) IS 'internal: attaches the partitions that the lost relay had';
 
 -- Acts on the description of a partition in the backlog, if the copy has another parent or none.  The notes may show
 -- the table as one of its own without masks, because their relay was itself lost before it had come this far.
@@ -62,14 +119,28 @@ COMMENT ON FUNCTION kafka.relay_replay_attach(jsonb) IS 'internal: follows an AT
 
 -- Detaches the reattached copies that a partitioned table's description in the backlog no longer lists.  A description
 -- from before a partition's ATTACH doesn't count for that partition.
+--
+-- The lost relay's last notes are those without "until".  If they show that Kafka has the detached table's snapshot,
+-- the table doesn't get that snapshot again.
 CREATE FUNCTION kafka.relay_replay_detach(parent jsonb) RETURNS void
-LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT kafka.relay_follow(jsonb_build_object('descriptions',
-		jsonb_agg(description - '{parents, bound, attached_by, reattached}'::text[])))
-	FROM pg_inherits JOIN kafka.relay_table ON "table" = inhrelid
-	WHERE inhparent = (SELECT "table" FROM kafka.relay_table WHERE source_oid = (parent ->> 'oid')::oid)
-		AND description ? 'reattached' AND NOT parent -> 'partitions' @> to_jsonb(source_oid::bigint)
-		AND kafka.relay_has_seen(parent, description ->> 'attached_by')
-	HAVING count(*) > 0
-$$;
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	copies regclass[] := ARRAY(
+		SELECT "table" FROM pg_inherits JOIN kafka.relay_table ON "table" = inhrelid
+		WHERE inhparent = (SELECT "table" FROM kafka.relay_table WHERE source_oid = (parent ->> 'oid')::oid)
+			AND description ? 'reattached' AND NOT parent -> 'partitions' @> to_jsonb(source_oid::bigint)
+			AND kafka.relay_has_seen(parent, description ->> 'attached_by'));
+BEGIN
+	IF copies = '{}' THEN
+		RETURN;
+	END IF;
+	PERFORM kafka.relay_follow(jsonb_build_object('descriptions', ARRAY(
+		SELECT description - '{parents, bound, attached_by, reattached}'::text[] || kafka.relay_date_detach(description)
+		FROM kafka.relay_table WHERE "table" = ANY (copies))));
+	PERFORM kafka.relay_set_snapshot(pipeline_id, "table", false)
+	FROM kafka.relay_table JOIN kafka.snapshot USING ("table") JOIN kafka.relay_heir h USING (pipeline_id),
+		kafka.relay_list_lost(h.name, 'copy')
+	WHERE "table" = ANY (copies) AND finished_at IS NULL AND id = source_oid
+		AND note ?& '{detached_after, root}' AND NOT note ?| '{until, unfinished}';
+END $$;
 COMMENT ON FUNCTION kafka.relay_replay_detach(jsonb) IS 'internal: follows a DETACH in the backlog';

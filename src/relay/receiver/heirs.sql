@@ -341,7 +341,7 @@ COMMENT ON FUNCTION kafka.relay_list_debts(kafka.pipeline) IS 'internal: the wor
 --
 -- The root's topic doesn't depend on what has become of a partition that the backlog will detach (detached.sql).  A
 -- dropped partition only leaves its rows in that topic, unless kafka.relay_warn_of_backlog() meets one of its changes.
--- If the lost relay has followed a DETACH, the root lacks nothing once Kafka has passed the end of the older note.
+-- For any other former partition, the root lacks nothing once Kafka has passed the end of that partition's note.
 --
 -- "members" lists the copies that the warning concerns, and is empty if it concerns the whole table.  "repair" tells
 -- how far auto_repair had come on the lost relay.  It is null if the warning has any cause but that of rank 2.

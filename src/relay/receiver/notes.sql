@@ -152,6 +152,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
 		'attached', CASE WHEN t.description ? 'bound' THEN jsonb_build_object('parents', t.description -> 'parents',
 			'bound', t.description -> 'bound', 'attached_by', t.description -> 'attached_by') END,
+		'detached_after', CASE WHEN NOT t.description ? 'detached' THEN NULL
+			WHEN root IS NULL OR NOT kafka.relay_has_own_options(p.pipeline_id, t)
+			THEN t.description #> '{detached, after}' END,
 		'cancelled', nullif(s.cancelled, false),
 		'held_back', nullif(root IS NULL AND (t.description ? 'bound' OR copy IN (
 			SELECT "table" FROM kafka.pipeline_table

@@ -35,7 +35,9 @@ BEGIN
 			THEN received -> 'xid' ELSE earlier -> 'altered_by' END,
 		'attached_by', CASE WHEN received ? 'bound' AND NOT EXISTS (SELECT FROM pg_inherits
 				WHERE inhrelid = copy AND inhparent = ANY (kafka.relay_list_parents(received)::oid[]))
-			THEN received -> 'xid' ELSE earlier -> 'attached_by' END));
+			THEN received -> 'xid' ELSE earlier -> 'attached_by' END,
+		'detached', CASE WHEN NOT received ? 'bound'
+			THEN coalesce(kafka.relay_date_detach(earlier) -> 'detached', earlier -> 'detached') END));
 END $$;
 COMMENT ON FUNCTION kafka.relay_date_table(regclass, jsonb, jsonb) IS 'internal: who has altered and attached a table';
 

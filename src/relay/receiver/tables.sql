@@ -16,7 +16,8 @@ BEGIN
 	-- description must lose its parent, because a Relation message builds on that description.
 	IF received ? 'partitions' THEN
 		WITH unlisted AS (
-			UPDATE kafka.relay_table t SET description = description - '{parents, bound, digest}'::text[]
+			UPDATE kafka.relay_table t
+			SET description = description - '{parents, bound, digest}'::text[] || kafka.relay_date_detach(description)
 			FROM pg_inherits i
 			WHERE t."table" = i.inhrelid AND i.inhparent = relid
 				AND t.source_oid NOT IN (SELECT jsonb_array_elements_text(received -> 'partitions')::oid)

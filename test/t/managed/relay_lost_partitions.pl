@@ -25,11 +25,13 @@ sub await_sent { catch_up($relay); settle($relay, 'lp'); return; }
 
 sub start_sending
 {
+	my (%options) = @_;
+
 	create_relay($relay, 'lp', $source,
 		q(include => 'public\..*', options => '{"store": "public.stored", "confirm": "kafka", "adopt": true}'));
 	create_pipeline($relay, 'lp', tables => ['named'], settle => 0, options => {
 		include => 'public\..*', resend_history => \0, topic_partitions => 1,
-		tables => { outbox => { route => 'outbox' }, brief => \%masked, passed => \%masked } });
+		tables => { outbox => { route => 'outbox' }, brief => \%masked, passed => \%masked }, %options });
 	return;
 }
 
@@ -120,34 +122,65 @@ query($source, "ALTER TABLE $_ ADD PRIMARY KEY (id); UPDATE $_ SET id = id") for
 await_sent();
 is(list_ids($_), 'c1 u1', "the $_ table gets its updates once it has a key") foreach qw(matched named);
 
-# The relay follows two DETACHes before it is lost. A paused pipeline holds the slot, so the outdated notes stay.
-sub detach_until_noted
+# The relay follows DETACHes before it is lost. A paused pipeline holds the slot, so the outdated notes stay.
+sub await_note
 {
-	my ($root, $partition) = @_;
+	my ($table, $kind, $condition) = @_;
 
-	query($source, "ALTER TABLE $root DETACH PARTITION $partition");
-	wait_until { query($source, <<"SQL") } "the note on $partition";
-SELECT count(*) FROM kafka_relay_lp.message
-WHERE body \@> '{"note": {"is": "copy", "pipeline": "lp", "name": "public.$partition"}}'
-	AND NOT (body ? 'until' OR body -> 'note' ? 'attached')
+	wait_until { query($source, <<"SQL") } "the note on $table";
+SELECT count(*) FROM kafka_relay_lp.message, jsonb_extract_path(body, 'note') note
+WHERE note \@> '{"is": "$kind", "pipeline": "lp", "name": "public.$table"}' AND NOT body ? 'until' AND $condition
 SQL
 	return;
 }
 
+sub detach
+{
+	my (@partitions) = @_;
+
+	query($source, 'ALTER TABLE ' . s/_\d//r . " DETACH PARTITION $_") foreach @partitions;
+	await_note($_, 'copy', q(NOT note ? 'attached')) foreach @partitions;
+	return;
+}
+
+sub mask_type
+{
+	my ($table) = @_;
+
+	query($relay, qq(SELECT kafka.set_table('lp', '$table', '{"mask": {"payload": "omit", "aggregatetype": "omit"}}')));
+	await_note($table, 'table', q(note::text ~ 'aggregatetype'));
+	return;
+}
+
 create_pipeline($relay, 'lp_paused');
-query($relay, $_) foreach q(SELECT kafka.dismiss_warnings('lp')), q(CALL kafka.pause('lp_paused'));
-detach_until_noted('passed', 'passed_2');
+query($relay, $_) foreach q(SELECT kafka.dismiss_warnings('lp')), q(CALL kafka.pause('lp_paused')),
+  q(SELECT kafka.alter_pipeline('lp', '{"resend_history": true}'));
+detach(qw(passed_2 brief_2));
+await_note($_, 'copy', q(note ? 'root' AND NOT note ? 'unfinished')) foreach qw(passed_2 brief_2);
+mask_type('brief_2');
 query($source, 'INSERT INTO born VALUES (2)');
-wait_until { list_ids('born') eq 'c1 c2' } 'a change after the note';
+wait_until { list_ids('born') eq 'c1 c2' } 'a change after the notes';
+
+# Kafka lacks what follows.
 query($relay, q(CALL kafka.pause('lp')));
-query($source, 'INSERT INTO stored VALUES (31)');
-detach_until_noted('stored', 'stored_3');
+query($source, "INSERT INTO $_") foreach 'stored VALUES (31)', 'passed VALUES (31), (42)', 'outbox VALUES (22)';
+detach(qw(stored_3 passed_3 outbox_2 widened_3));
+mask_type('widened_3');
+query($source, "INSERT INTO $_") foreach 'passed_3 VALUES (32)', 'outbox_2 VALUES (23)', 'widened_3 VALUES (31)';
 lose_relay($relay, $source);
 
 $relay = new_relay('last_successor');
-start_sending();
+start_sending(resend_history => \1);
 query($relay, q(SELECT kafka.forget_lost_pipeline('lp_paused')));
 await_sent();
-is(list_warned('skipped'), 'stored', 'a DETACH before the loss gives "skipped" only if Kafka may lack earlier changes');
+is(list_ids('stored'), 'r10 c11 c21 c41 c31', "a stored root's topic gets the unsent change of a detached partition");
+is(list_ids('passed'), 'r10 c11 c21 c41 c31 c42', 'so does the topic of a root that is not stored');
+is(scalar(() = consume('outbox.event.lp')), 5, 'an outbox gets the unsent event of a detached partition');
+is(list_ids('passed_2'), 'r21', "a detached table's finished snapshot is not sent again");
+is(list_ids('stored_3'), 'r31', "a detached table's unfinished snapshot is sent");
+like(join('', list_changes('lp.public.passed_3')), qr/\A(?!.*secret).*aggregateid/, "passed_3 keeps its root's mask");
+like(join('', list_changes('lp.public.widened_3')), qr/\A(?!.*aggregatetype).*aggregateid/,
+	'a detached table keeps a mask of its own');
+is(list_warned('skipped'), 'widened', 'the root of such a table gets "skipped", unless Kafka has passed the DETACH');
 
 done_testing();
