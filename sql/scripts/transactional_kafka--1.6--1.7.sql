@@ -1853,6 +1853,7 @@ DECLARE
 		WHERE inhparent = (SELECT "table" FROM kafka.relay_table WHERE source_oid = (parent ->> 'oid')::oid)
 			AND description ? 'reattached' AND NOT parent -> 'partitions' @> to_jsonb(source_oid::bigint)
 			AND kafka.relay_has_seen(parent, description ->> 'attached_by'));
+	sent record;
 BEGIN
 	IF copies = '{}' THEN
 		RETURN;
@@ -1860,11 +1861,17 @@ BEGIN
 	PERFORM kafka.relay_follow(jsonb_build_object('descriptions', ARRAY(
 		SELECT description - '{parents, bound, attached_by, reattached}'::text[] || kafka.relay_date_detach(description)
 		FROM kafka.relay_table WHERE "table" = ANY (copies))));
-	PERFORM kafka.relay_set_snapshot(pipeline_id, "table", false)
-	FROM kafka.relay_table JOIN kafka.snapshot USING ("table") JOIN kafka.relay_heir h USING (pipeline_id),
-		kafka.relay_list_lost(h.name, 'copy')
-	WHERE "table" = ANY (copies) AND finished_at IS NULL AND id = source_oid
-		AND note ?& '{detached_after, root}' AND NOT note ?| '{until, unfinished}';
+	FOR sent IN
+		SELECT pipeline_id, "table", note
+		FROM kafka.relay_table, kafka.relay_heir h, kafka.relay_list_lost(h.name, 'copy')
+		WHERE "table" = ANY (copies) AND id = source_oid AND note ?& '{detached_after, root}' AND NOT note ? 'until'
+	LOOP
+		PERFORM kafka.relay_set_snapshot(pipeline_id, "table", false) FROM kafka.snapshot
+		WHERE pipeline_id = sent.pipeline_id AND "table" = sent."table" AND finished_at IS NULL
+			AND NOT sent.note ? 'unfinished';
+		DELETE FROM kafka.warning WHERE pipeline_id = sent.pipeline_id AND "table" = sent."table"
+			AND kind = 'replaced' AND (sent.note -> 'warnings' ? kind) IS NOT TRUE;
+	END LOOP;
 END $$;
 COMMENT ON FUNCTION kafka.relay_replay_detach(jsonb) IS 'internal: follows a DETACH in the backlog';
 REVOKE ALL ON FUNCTION kafka.relay_replay_detach(jsonb) FROM PUBLIC;

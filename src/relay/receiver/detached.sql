@@ -120,8 +120,8 @@ COMMENT ON FUNCTION kafka.relay_replay_attach(jsonb) IS 'internal: follows an AT
 -- Detaches the reattached copies that a partitioned table's description in the backlog no longer lists.  A description
 -- from before a partition's ATTACH doesn't count for that partition.
 --
--- The lost relay's last notes are those without "until".  If they show that Kafka has the detached table's snapshot,
--- the table doesn't get that snapshot again.
+-- The lost relay's last notes are those without "until".  If they show the detached table as sent, the records in its
+-- topic are its own.  So the table gets neither a finished snapshot again, nor a new warning "replaced".
 CREATE FUNCTION kafka.relay_replay_detach(parent jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -130,6 +130,7 @@ DECLARE
 		WHERE inhparent = (SELECT "table" FROM kafka.relay_table WHERE source_oid = (parent ->> 'oid')::oid)
 			AND description ? 'reattached' AND NOT parent -> 'partitions' @> to_jsonb(source_oid::bigint)
 			AND kafka.relay_has_seen(parent, description ->> 'attached_by'));
+	sent record;
 BEGIN
 	IF copies = '{}' THEN
 		RETURN;
@@ -137,10 +138,16 @@ BEGIN
 	PERFORM kafka.relay_follow(jsonb_build_object('descriptions', ARRAY(
 		SELECT description - '{parents, bound, attached_by, reattached}'::text[] || kafka.relay_date_detach(description)
 		FROM kafka.relay_table WHERE "table" = ANY (copies))));
-	PERFORM kafka.relay_set_snapshot(pipeline_id, "table", false)
-	FROM kafka.relay_table JOIN kafka.snapshot USING ("table") JOIN kafka.relay_heir h USING (pipeline_id),
-		kafka.relay_list_lost(h.name, 'copy')
-	WHERE "table" = ANY (copies) AND finished_at IS NULL AND id = source_oid
-		AND note ?& '{detached_after, root}' AND NOT note ?| '{until, unfinished}';
+	FOR sent IN
+		SELECT pipeline_id, "table", note
+		FROM kafka.relay_table, kafka.relay_heir h, kafka.relay_list_lost(h.name, 'copy')
+		WHERE "table" = ANY (copies) AND id = source_oid AND note ?& '{detached_after, root}' AND NOT note ? 'until'
+	LOOP
+		PERFORM kafka.relay_set_snapshot(pipeline_id, "table", false) FROM kafka.snapshot
+		WHERE pipeline_id = sent.pipeline_id AND "table" = sent."table" AND finished_at IS NULL
+			AND NOT sent.note ? 'unfinished';
+		DELETE FROM kafka.warning WHERE pipeline_id = sent.pipeline_id AND "table" = sent."table"
+			AND kind = 'replaced' AND (sent.note -> 'warnings' ? kind) IS NOT TRUE;
+	END LOOP;
 END $$;
 COMMENT ON FUNCTION kafka.relay_replay_detach(jsonb) IS 'internal: follows a DETACH in the backlog';

@@ -177,6 +177,7 @@ is(list_ids('stored'), 'r10 c11 c21 c41 c31', "a stored root's topic gets the un
 is(list_ids('passed'), 'r10 c11 c21 c41 c31 c42', 'so does the topic of a root that is not stored');
 is(scalar(() = consume('outbox.event.lp')), 5, 'an outbox gets the unsent event of a detached partition');
 is(list_ids('passed_2'), 'r21', "a detached table's finished snapshot is not sent again");
+is(list_warned('replaced'), '', "the records in a detached table's topic count as its own");
 is(list_ids('stored_3'), 'r31', "a detached table's unfinished snapshot is sent");
 like(join('', list_changes('lp.public.passed_3')), qr/\A(?!.*secret).*aggregateid/, "passed_3 keeps its root's mask");
 like(join('', list_changes('lp.public.widened_3')), qr/\A(?!.*aggregatetype).*aggregateid/,
