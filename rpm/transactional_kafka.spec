@@ -54,7 +54,7 @@ cp --parents src/README src/*/README documents
 %{pginstdir}/share/extension/%{sname}--*.sql
 
 %changelog
-* Sun Jan 03 2027 transactional_kafka developers <developers@transactional-kafka.invalid> - 1.7.0-1
+* Mon Jan 04 2027 transactional_kafka developers <developers@transactional-kafka.invalid> - 1.7.0-1
 - Version 1.7 of the extension.
 
 * Sat Jan 02 2027 transactional_kafka developers <developers@transactional-kafka.invalid> - 1.6.0-1
