@@ -4,11 +4,11 @@ A new rule that matches nothing needs the user's permission, and so does a rule 
 overrule. One word of a group, as in .*\\.(phone|ibna), may be for future columns. So a new word needs permission only
 if it nearly matches what would be sent in clear.
 """
-import re
 from collections.abc import Iterator
 
 from .guards import State, list_hiding_patterns, list_rules, list_table_rule_hidings
 from .options import Options
+from .outlines import Outline, can_overlap, list_outlines, make_example, names_its_column, spell
 from .patterns import expand_groups, list_matching, list_near, split_at
 from .permission import Objection
 from .pipeline import PipelineStep
@@ -97,6 +97,15 @@ def list_later_names(columns: list[tuple[str, str, str]]) -> set[str]:
     return {f"{table}.{LATER}" for table in tables | {f"{schema}.{LATER}" for schema in schemas}}
 
 
+def list_wildcards(pattern: str) -> list[Outline]:
+    return [outline for outline in list_outlines(pattern) if not names_its_column(outline)]
+
+
+def is_exception(session: Session, wildcard: Outline, hiding: str) -> bool:
+    """A wildcard that lies within a hiding rule is meant to overrule it, as "public.orders..*" is before ".*"."""
+    return bool(list_matching(session, [make_example(wildcard, LATER)], [hiding]))
+
+
 def find_shadowed_rules(step: PipelineStep, new: list[str], columns: list[tuple[str, str, str]], after: State
                         ) -> Iterator[Objection]:
     """Objects to a new hiding rule if an earlier "none" sends one of its columns in clear, and that looks unintended.
@@ -106,7 +115,6 @@ def find_shadowed_rules(step: PipelineStep, new: list[str], columns: list[tuple[
     """
     later = list_later_names(columns)
     names = [*later, *{name for name, _, _ in columns}]
-    beside = {(table, column): f"{name.removesuffix(column)}{LATER}" for name, table, column in columns}
     rules = list_rules(step.options, "column_rules")
     matches = [set(list_matching(step.session, names, [rule["pattern"]])) for rule in rules]
     first: dict[tuple[str, str], int] = {}  # the number of the rule that takes each column
@@ -116,10 +124,15 @@ def find_shadowed_rules(step: PipelineStep, new: list[str], columns: list[tuple[
         first |= dict.fromkeys(free, number)
         if rule["mask"] == "none" or rule["pattern"] not in new:
             continue
-        for table, column in sorted(own - free):
+        wildcards = {earlier: [each for each in list_wildcards(rules[earlier - 1]["pattern"])
+                               if not is_exception(step.session, each, rule["pattern"])]
+                     for earlier in {first[each] for each in own - free} if rules[earlier - 1]["mask"] == "none"}
+        unintended = {(table, column) for name, table, column in columns
+                      if (table, column) in own and first[table, column] in wildcards and (
+                          not free or any(can_overlap(each, spell(name)) for each in wildcards[first[table, column]]))}
+        for table, column in sorted(unintended):
             earlier = first[table, column]
-            looks_unintended = not free or beside[table, column] in matches[earlier - 1] - matching
-            if looks_unintended and rules[earlier - 1]["mask"] == "none" and is_clear(after, table, column):
+            if is_clear(after, table, column):
                 yield Objection("column_rule_shadowed", (table, column), None, rule["pattern"],
                                 f'rule {number} in "column_rules", "{rule["pattern"]}", '
                                 f'{"misses a column" if free else "hides nothing"}, because rule {earlier} comes first '
@@ -127,44 +140,41 @@ def find_shadowed_rules(step: PipelineStep, new: list[str], columns: list[tuple[
                                 f"rule {earlier}")
 
 
-def find_first_rules(session: Session, rules: list[Options], names: list[str]) -> dict[str, Options]:
-    return {name: rule for rule in reversed(rules) for name in list_matching(session, names, [rule["pattern"]])}
+def list_precedences(rules: list[Options], hidden: dict[Outline, str]) -> dict[tuple[Outline, Outline], str]:
+    """Pairs each wildcard of a "none" with each of the hidden outlines that no rule before it has."""
+    pairs: dict[tuple[Outline, Outline], str] = {}
+    remaining = set(hidden)
+    for rule in rules:
+        if rule["mask"] == "none":
+            pairs |= {(each, outline): rule["pattern"] for each in list_wildcards(rule["pattern"])
+                      for outline in remaining}
+        else:
+            remaining -= set(list_outlines(rule["pattern"]))
+    return pairs
 
 
-def find_outflanked_rules(step: PipelineStep, present: Options, columns: list[tuple[str, str, str]]
-                          ) -> Iterator[Objection]:
-    """Objects if a wildcard of a "none" would take later columns from an applied rule that names them.
+def find_outflanked_rules(step: PipelineStep, present: Options) -> Iterator[Objection]:
+    """Objects if a wildcard of a "none" may take later columns from an applied rule that hides them.
 
-    For example, "public.orders..*" is put before ".*[.]phone", and table orders has no phone yet. The names that are
-    tried for such columns are the words of the applied patterns, and the columns that these hide in other tables.
+    For example, "public.orders..*" is put before ".*[.]phone", and table orders has no phone yet, or doesn't exist.
     """
-    session, applied, wanted = step.session, *(list_rules(each, "column_rules") for each in (present, step.options))
-    patterns = [each for each in list_hiding_patterns(present) if each in list_hiding_patterns(step.options)]
-    existing = {name: column for name, _, column in columns}
-    words = {*re.findall(r"\w+", " ".join(patterns)),
-             *(existing[name] for name in list_matching(session, list(existing), patterns))}
-    later = find_first_rules(session, wanted, sorted(list_later_names(columns)))
-    wildcards = {name.removesuffix(LATER) + word: name for name, rule in later.items() if rule["mask"] == "none"
-                 for word in words}
-    names = sorted({*wildcards, *wildcards.values()} - existing.keys())
-    before, after = find_first_rules(session, applied, names), find_first_rules(session, wanted, names)
-    found = {(rule["pattern"], after[name]["pattern"]) for name, rule in before.items()
-             if name in wildcards and rule["pattern"] in patterns and rule is not before.get(wildcards[name])
-             and after[name] is after[wildcards[name]]}
-    for hiding, clear in sorted(found):
+    hidden = {outline: pattern for pattern in list_hiding_patterns(present) for outline in list_outlines(pattern)}
+    before, after = (list_precedences(list_rules(each, "column_rules"), hidden) for each in (present, step.options))
+    found = {(hidden[outline], clear, wildcard) for (wildcard, outline), clear in after.items()
+             if (wildcard, outline) not in before and can_overlap(wildcard, outline)}
+    for hiding, clear in sorted({(hiding, clear) for hiding, clear, wildcard in found
+                                 if not is_exception(step.session, wildcard, hiding)}):
         yield Objection("column_rule_shadowed", (), hiding, clear,
-                        f'in "column_rules", "{clear}" would send later columns in clear that "{hiding}" hides today. '
+                        f'in "column_rules", "{clear}" may send later columns in clear that "{hiding}" hides today. '
                         f'Put "{hiding}" first')
 
 
 def review_column_rules(step: PipelineStep, present: Options, tables: list[str], after: State) -> Iterator[Objection]:
     session, applied = step.session, list_hiding_patterns(present)
     new = sorted(set(list_hiding_patterns(step.wanted.given)) - set(applied))
-    may_outflank = applied and has_clear_rule(step.options) and step.options["column_rules"] != present["column_rules"]
-    columns = session.run(LIST_COLUMN_NAMES, tables, step.name) if new or may_outflank else []
-    if may_outflank:
-        yield from find_outflanked_rules(step, present, columns)
+    yield from find_outflanked_rules(step, present)
     if new:
+        columns = session.run(LIST_COLUMN_NAMES, tables, step.name)
         names = sorted({name for name, _, _ in columns})
         patterns = list_column_patterns(step.options)
         for pattern, text in review_patterns(session, "option column_rules", patterns, new, names):

@@ -124,7 +124,15 @@ foreach my $case (
 	],
 	[
 		'column_rules: [', "column_rules: [{pattern: 'public[.]items[.].*', mask: none}, ",
-		column_rule_shadowed => qr/"public.*items.*" would send later columns in clear that ".*phone" hides today/
+		column_rule_shadowed => qr/"public.*items.*" may send later columns in clear that ".*phone" hides today/
+	],
+	[
+		q([{pattern: '.*[.]phone'), q([{pattern: 'public[.]later[.][a-z_]+', mask: none}, {pattern: '.*[.](phone|card)'),
+		column_rule_shadowed => qr/"public.*later.*" may send later columns in clear that ".*phone" hides today/
+	],
+	[
+		'hash}', "hash}, {pattern: 'public[.]orders[.][a-z]+', mask: none}, {pattern: '.*[.](note|cost)', mask: omit}",
+		column_rule_shadowed => qr/rule 3 in "column_rules", .* misses a column, .* "note" of table public.orders/
 	],
 	[
 		']items', ']itmes',
@@ -158,6 +166,8 @@ foreach my $case (
 }
 $container->write_file(edit('hash}', "hash}, {pattern: 'public[.]items[.].*', mask: none}"));
 like(run('plan'), qr/^0: /, 'a wildcard with "none" passes after the rule that it would overrule');
+$container->write_file(edit('column_rules: [', "column_rules: [{pattern: '.*_at|.*[.]ids?', mask: none}, "));
+like(run('plan'), qr/^0: /, 'a wildcard with "none" passes before a rule of which it can take no column');
 is(read_catalog(), $catalog, 'no refused file has changed anything');
 
 # A code in the file allows a rule for future columns.
