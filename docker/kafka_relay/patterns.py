@@ -14,6 +14,10 @@ LIST_MATCHING = """
 SELECT name FROM unnest(%s::text[]) name WHERE name ~* ANY (%s::text[]) AND name !~* ALL (%s::text[]) ORDER BY 1"""
 
 
+def escape_pattern(name: str) -> str:
+    return re.sub(r"[][^.$*+?(){}|\\]", r"\\\g<0>", name)
+
+
 def list_outer_tokens(pattern: str) -> Iterator[re.Match[str]]:
     """Leaves out what is between the parentheses of a group."""
     depth = 0

@@ -125,9 +125,11 @@ class Plan:
             tables |= after.tables.keys() - read
         tables &= after.tables.keys()
         if tables and self.trial.has_valid_relay:
-            unreadable = tables & self.trial.preview.list_unreadable(self.trial.relay.foresee_store())
-            self.warnings += warn_of_unreadable(pipeline, unreadable)
-            tables -= unreadable
+            store = self.trial.relay.foresee_store()
+            unreadable = {name: root for name, root in self.trial.preview.list_unreadable(store).items()
+                          if name in tables}
+            self.warnings += warn_of_unreadable(pipeline, unreadable, store)
+            tables -= unreadable.keys()
         for name in sorted(tables):
             yield f"+ snapshot of table {name}, {self.estimate_rows(name)}"
         if had and not has:

@@ -147,8 +147,8 @@ class Preview:
         return {name for each in self.tables.values() for name in (each.qualified, each.root or each.qualified)
                 if not (each.key or each.has_full_identity or each.partitioned_by)}
 
-    def list_unreadable(self, store: str | bool) -> set[str]:
-        """Returns the tables whose existing rows the relay will neither store nor be able to read at the source."""
+    def list_unreadable(self, store: str | bool) -> dict[str, SourceTable]:
+        """Returns the tables whose existing rows the relay will neither store nor be able to read, with their roots."""
         sizes = {name: each.bytes_without_ranges for name, each in self.tables.items()
                  if each.bytes_without_ranges is not None and not each.left_out_as}
         room = AUTO_BYTES if self.session.fetch("SELECT kafka.relay_is_auto(%s -> 'store')", {"store": store}) else 0
@@ -159,7 +159,7 @@ class Preview:
                 room -= sizes[table.qualified]
                 if room <= 0:
                     unstored.add(table.qualified)
-        return {name for name in sizes if (self.tables[name].root or name) in unstored}
+        return {name: self.tables[root] for name in sizes if (root := self.tables[name].root or name) in unstored}
 
     def add_tables(self) -> bool:
         """Returns whether the caller's transaction now has all tables that the relay will have."""

@@ -3,8 +3,10 @@ import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 
+from .patterns import escape_pattern
 from .preview import SourceTable
 from .problems import Problem
+from .steps import format_yaml
 
 MAX_SHOWN = 5
 
@@ -47,13 +49,15 @@ def warn_of_left_out(tables: Iterable[SourceTable]) -> Iterator[Problem]:
                 if kind == "generated columns" else "If consumers need these rows, keep them in ordinary tables."))
 
 
-def warn_of_unreadable(pipeline: str, tables: Collection[str]) -> Iterator[Problem]:
+def warn_of_unreadable(pipeline: str, tables: dict[str, SourceTable], store: str | bool) -> Iterator[Problem]:
+    """tables: each with its root, by whose name "store" decides"""
     if tables:
+        names = sorted({escape_pattern(f"{root.schema}.{root.name}") for root in tables.values()})
+        extended = "|".join([store, *names] if isinstance(store, str) else names)
         yield Problem(f'pipeline "{pipeline}" will send the changes of these tables, but not their existing rows: '
                       f"{join_first(tables)}",
                       "The relay doesn't store them, and can't read them without a unique index on NOT NULL columns.",
-                      'Give them such an index, or name them in "store" below "source", as in '
-                      f'"store: auto|{re.escape(min(tables))}".')
+                      f'Give them such an index, or write this below "source": store: {format_yaml(extended)}')
 
 
 def shorten(warnings: Iterable[Problem]) -> Iterator[Problem]:

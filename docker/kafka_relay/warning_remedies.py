@@ -3,11 +3,11 @@
 The extension chooses between a repair, a resync and a dismissal, and stores that choice in kafka.warning.remedy
 (src/server/catalog/warning_hints.c). Its own hint is passed on only where it names a step at the source.
 """
-import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from .options import Options
+from .patterns import escape_pattern
 from .state_remedies import Copy, mend_copy
 from .steps import Step, quote_literal, run, run_sql, write
 
@@ -58,10 +58,6 @@ class Warned:
 
 
 Remedy = Callable[[Warned], list[Step]]
-
-
-def escape_pattern(name: str) -> str:
-    return re.sub(r"[][^.$*+?(){}|\\]", r"\\\g<0>", name)
 
 
 def store_first(w: Warned) -> list[Step]:

@@ -21,6 +21,9 @@ CREATE SCHEMA crm CREATE TABLE leads (id int PRIMARY KEY) CREATE TABLE tokens (i
 CREATE SCHEMA many;
 CREATE SCHEMA logs CREATE TABLE small (id int) CREATE TABLE large (id int) WITH (fillfactor = 10)
 	CREATE TABLE coded (id int NOT NULL UNIQUE) CREATE TABLE nullable (id int UNIQUE);
+CREATE SCHEMA odd CREATE TABLE "User's $Tag" (id int) CREATE TABLE kept (id int) CREATE TABLE other (id int);
+SELECT format('ALTER TABLE odd.%I REPLICA IDENTITY FULL', relname) FROM pg_class
+WHERE relnamespace = 'odd'::regnamespace \gexec
 SELECT format('ALTER TABLE logs.%s REPLICA IDENTITY FULL', unnest('{small, large, coded, nullable}'::text[])) \gexec
 INSERT INTO logs.large SELECT generate_series(1, 300000);
 ANALYZE logs.large;
@@ -109,6 +112,11 @@ foreach my $case (
 	is(join(' ', $plan =~ /^  \+ snapshot of table logs\.(\w+)/mg), $read, "the snapshots with store: $store");
 	is_deeply([ $plan =~ /^WARNING: .*but not their existing rows: (.*)/mg ], \@unread, 'the other tables are named');
 }
+
+my %odd = ("'.*\\.email'" => "'.*'", 'mask: omit' => 'mask: none');
+my ($store) = plan_with(%odd, 'include: public\..*' => "include: odd\\..*\n  store: odd\\.kept") =~ /^HINT: .*(store: .*)/m;
+$plan = plan_with(%odd, 'include: public\..*' => "include: odd\\..*\n  $store");
+is(scalar(() = $plan =~ /^  \+ snapshot of table odd\./mg), 3, 'with the line of the hint each table gets its snapshot');
 
 my $shadowed = qr/rule 2 in "column_rules", .* "email" of table public.users in clear. Move rule 2 up, before rule 1/;
 my %shadow   = ('rules: [' => q(rules: [{pattern: 'public\.users\..*', mask: none}, ));
