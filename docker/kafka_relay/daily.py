@@ -12,10 +12,16 @@ from .terminal import DIFFERS, UNPROVED, confirm, print_json, shorten
 COUNTS = ("matching", "missing", "different", "stale", "expired", "unsettled", "foreign_records", "damaged_records",
           "repaired", "deleted")
 
-# The view also has the results of earlier calls, and those of auto_repair for other tables.
+# The view also has the results of earlier calls, and those of auto_repair for other tables. An outbox can't be
+# compared, so it counts only if the user has named it.
 LIST_RESULTS = f"""
-SELECT pipeline, "table", topic, result, reason, {", ".join(COUNTS)}, examples FROM kafka.verifications
-WHERE pipeline = %s AND finished_at >= %s AND (NOT automatic OR "table" = %s::regclass IS NOT FALSE)
+SELECT pipeline, "table", topic, result, reason, {", ".join(COUNTS)}, examples
+FROM kafka.verifications v, CAST(%s AS regclass) named
+WHERE pipeline = %s AND finished_at >= %s AND (NOT automatic OR "table" = named IS NOT FALSE) AND (
+    "table" = named OR NOT EXISTS (
+        SELECT FROM kafka.pipeline_table t JOIN kafka.pipeline p USING (pipeline_id)
+        WHERE name = pipeline AND t.options ->> 'route' = 'outbox'
+            AND t."table" IN (SELECT v."table" UNION SELECT pg_partition_ancestors(v."table"))))
 ORDER BY "table"::text"""
 
 LIST_TABLES = """
@@ -77,7 +83,7 @@ def compare(session: Session, call: str, pipeline: str, table: str | None, *valu
     start = session.fetch("SELECT clock_timestamp()")
     with show_progress(f'comparing pipeline "{pipeline}"'):
         session.run(call, pipeline, table, *values)
-    return session.fetch_objects(LIST_RESULTS, pipeline, start, table)
+    return session.fetch_objects(LIST_RESULTS, table, pipeline, start)
 
 
 def print_results(results: list[Facts]) -> None:

@@ -15,6 +15,7 @@ my $source = new_source('source');
 query($source, <<'SQL');
 CREATE TABLE orders (id serial PRIMARY KEY, card text DEFAULT '4111');
 INSERT INTO orders SELECT FROM generate_series(1, 2);
+CREATE TABLE outbox (id uuid PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload jsonb);
 SQL
 my $container = Container->new('relay', { URL => address_of($source), BROKERS => broker() });
 my $relay     = $container->{node};
@@ -30,7 +31,10 @@ pipelines:
     topic_partitions: 1
     auto_repair: off
     column_rules: [{pattern: '.*[.]card', mask: omit}]
+    tables:
+      outbox: {route: outbox}
   daily_late:
+    include: public\.orders
     topic_partitions: 1
     auto_repair: off
     snapshot: none
@@ -107,6 +111,8 @@ $container->write_file($file);
 my $verified = run_json('verify');
 is(join(' ', $verified->{status}, map { @$_{qw(pipeline result missing)} } @{ $verified->{tables} }),
 	'4 daily equal 0 daily_late different 2', 'verify finds the rows that a topic lacks');
+like(run(qw(verify daily)), qr/^0: /, 'an outbox does not keep a pipeline from being equal');
+like(run(qw(verify daily outbox)), qr/^5: .*outbox: no verdict/s, 'an outbox that is named has no verdict');
 like(run(qw(verify daily order)), qr/^3: ERROR: .*no table public.order\n/, 'a mistyped table is refused');
 like(run(qw(pause dayly)), qr/^3: .*The pipelines are: daily, daily_late/s, 'a mistyped pipeline is refused');
 like(answer("yes\n", qw(repair daily_late orders)), qr/^0: .*orders: equal \(2 matching, 2 repaired\)/s,
