@@ -185,7 +185,7 @@ tk_finish_attempt(const TkComparison *c, const char *reason)
 		end_attempt(attempt, failures, find_retry_time(failures), reason);
 	else
 	{
-		if (attempt->plan.sparing != TK_SPARE_NONE && attempt->plan.sparing != TK_SPARE_VALUES)
+		if (!tk_pipeline->options->resend_history && attempt->plan.sparing != TK_SPARE_VALUES)
 			attempt->plan.signature = attempt->plan.signature_of_options;
 		end_attempt(attempt, 0, DT_NOEND, reason);
 	}

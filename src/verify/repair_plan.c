@@ -9,9 +9,9 @@
  * Each warning stores the signature of the plan that was last tried for it (attempts.c).  A warning with no signature
  * or another one is due at once.
  *
- * With "resend_history": false the warning of a migration may outlast its repair (spared_rows.c).  It then stores a
- * signature of only the options, and is in no plan until these change.  Otherwise any later DDL, such as each new
- * partition, would have the table read again.
+ * A warning may outlast its repair, if rows were spared (spared_rows.c) or stale keys must stay.  With "resend_history":
+ * false it then stores a signature of only the options, and is in no plan until these change.  Otherwise any later DDL,
+ * such as each new partition, would have the table read again, and might send the rows that have expired meanwhile.
  */
 #include "postgres.h"
 
@@ -139,10 +139,9 @@ choose_warnings(Facts *facts, Oid relid)
 		if ((kind & wanted) == 0 || ((kind & tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE)) != 0 &&
 									 strcmp(tk_get_text(lfirst(lc), "topic"), facts->topic) != 0))
 			continue;
-		if (!is_limited(facts, lfirst(lc)))
-			facts->unlimited_kinds |= kind;
-		else if (was_tried_with(lfirst(lc), facts->signature_of_options))
+		if ((kind & TK_WARNINGS_OF_KEYS_ONLY) == 0 && was_tried_with(lfirst(lc), facts->signature_of_options))
 			continue;
+		facts->unlimited_kinds |= is_limited(facts, lfirst(lc)) ? 0 : kind;
 		facts->kinds |= kind;
 		facts->new_kinds |= tk_is_null(lfirst(lc), "tried_with") ? kind : 0;
 		chosen = lappend(chosen, lfirst(lc));

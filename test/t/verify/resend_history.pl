@@ -65,6 +65,21 @@ warnings_become($node, qr/\A(?:\w+ partition_removed: stale keys stay, .* lacks 
 is(list_ids("spared_aged.public.$_"), 'c6 r6', "the topic of $_ gets no old row") foreach qw(aged verified);
 query($node, q(CALL kafka.drop_pipeline('spared_aged')));
 
+# After a new key the repair sends all rows, and the warning stays only for the stale keys.
+query($node, 'CREATE TABLE rekeyed (id int PRIMARY KEY, n int); INSERT INTO rekeyed SELECT generate_series(1, 3), 0');
+create_pipeline($node, 'spared_rekeyed', tables => ['rekeyed'],
+	options => { auto_repair => 'rows', resend_history => \0, topic_partitions => 1 });
+query($node, 'ALTER TABLE rekeyed DROP CONSTRAINT rekeyed_pkey, ADD PRIMARY KEY (id, n)');
+my $only_keys = qr/\Arekeyed key_changed: stale keys stay, .* is "rows"\z/;
+warnings_become($node, $only_keys, 'the warning of a new key outlasts its repair');
+KafkaRequest::empty_partition(broker(), 'spared_rekeyed.public.rekeyed') == 0 or die 'rekeyed keeps records';
+query($node, $_) foreach 'INSERT INTO rekeyed VALUES (4, 0)', 'ALTER TABLE rekeyed ADD urgent boolean DEFAULT false';
+warnings_become($node, $only_keys, 'that warning also outlasts the repair after a migration');
+is(list_ids('spared_rekeyed.public.rekeyed'), 'c4 r4', 'a warning whose rows were repaired brings no old row again');
+query($node, q(SELECT kafka.alter_pipeline('spared_rekeyed', '{"auto_repair": "all"}')));
+warnings_become($node, '', 'other options let the repair settle that warning');
+query($node, q(CALL kafka.drop_pipeline('spared_rekeyed')));
+
 # The topic has the keys 1 and 3, and only a placeholder for the body of 3.
 query($node, <<'SQL');
 CREATE TABLE pruned (id int PRIMARY KEY, body text) PARTITION BY RANGE (id);
