@@ -388,10 +388,13 @@ sub check_costs
 	delete @$_{ @{ $allowed->{resent} } } foreach @$counts{qw(further revived)}, $reads;
 	delete $reads->{customers};
 
-	# Such a repair finds the topic equal to its table, if the keys of the detached partitions have expired.
-	delete $is_true{'visits partition_removed'}
-	  if grep({ $_ eq 'visits' } @{ $allowed->{resent} })
-	  && !grep { $is_detached{$_} } keys %{ $consumer->get_rows('visits') };
+	# Such a repair finds the topic equal to its table, if the keys of the detached partitions have expired. Otherwise
+	# nothing tells these keys from those of lost deletes.
+	if (grep { $_ eq 'visits' } @{ $allowed->{resent} })
+	{
+		if (grep { $is_detached{$_} } keys %{ $consumer->get_rows('visits') }) { $is_true{'visits skipped'} = 1; }
+		else { delete $is_true{'visits partition_removed'}; }
+	}
 	is(list_wrong_changes($counts->{changes}, take_journal($shop->source)), '', "$name: each change comes once");
 	is(join(', ', map { list_wrong_rows($_) } @TABLES), '', "$name: each key of a topic has its table's row");
 	is(list_excess($counts->{further}, limit_records($allowed, $counts)), '', "$name: no needless record is sent");
