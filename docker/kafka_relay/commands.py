@@ -173,7 +173,7 @@ class CommandLine:
                             help="how many records (default: %(default)s)")
 
         parser = self.add("verify", "daily:verify", "compare topics with their tables",
-                          "Both are read in full, and neither is changed. An outbox is passed over.", "shop orders")
+                          "Both are read in full, and neither is changed. Outboxes don't count.", "shop orders")
         parser.add_argument("pipeline", metavar="PIPELINE", nargs="?", type=parse_name, help="by default all pipelines")
         add_table(parser)
         add_json(parser)

@@ -12,17 +12,16 @@ from .terminal import DIFFERS, UNPROVED, confirm, print_json, shorten
 COUNTS = ("matching", "missing", "different", "stale", "expired", "unsettled", "foreign_records", "damaged_records",
           "repaired", "deleted")
 
-# The view also has the results of earlier calls, and those of auto_repair for other tables. An outbox can't be
-# compared, so it counts only if the user has named it.
+# The view also has the results of earlier calls, and those of auto_repair for other tables.
 LIST_RESULTS = f"""
-SELECT pipeline, "table", topic, result, reason, {", ".join(COUNTS)}, examples
-FROM kafka.verifications v, CAST(%s AS regclass) named
-WHERE pipeline = %s AND finished_at >= %s AND (NOT automatic OR "table" = named IS NOT FALSE) AND (
-    "table" = named OR NOT EXISTS (
-        SELECT FROM kafka.pipeline_table t JOIN kafka.pipeline p USING (pipeline_id)
-        WHERE name = pipeline AND t.options ->> 'route' = 'outbox'
-            AND t."table" IN (SELECT v."table" UNION SELECT pg_partition_ancestors(v."table"))))
+SELECT pipeline, "table", topic, result, reason, {", ".join(COUNTS)}, examples FROM kafka.verifications
+WHERE pipeline = %s AND finished_at >= %s AND (NOT automatic OR "table" = %s::regclass IS NOT FALSE)
 ORDER BY "table"::text"""
+
+LIST_OUTBOXES = """
+SELECT name, member::text FROM kafka.pipeline_table t JOIN kafka.pipeline USING (pipeline_id),
+    LATERAL (SELECT "table" UNION SELECT relid FROM pg_partition_tree("table")) m (member)
+WHERE t.options ->> 'route' = 'outbox'"""
 
 LIST_TABLES = """
 SELECT format('%%s, to %%s', "table", coalesce(topic, 'the topics of an outbox')) FROM kafka.pipeline_tables
@@ -83,7 +82,7 @@ def compare(session: Session, call: str, pipeline: str, table: str | None, *valu
     start = session.fetch("SELECT clock_timestamp()")
     with show_progress(f'comparing pipeline "{pipeline}"'):
         session.run(call, pipeline, table, *values)
-    return session.fetch_objects(LIST_RESULTS, table, pipeline, start)
+    return session.fetch_objects(LIST_RESULTS, pipeline, start, table)
 
 
 def print_results(results: list[Facts]) -> None:
@@ -93,9 +92,10 @@ def print_results(results: list[Facts]) -> None:
               + (f" ({counts})" if counts else "") + (f"\n  {each['reason']}" if each["reason"] else ""))
 
 
-def judge_results(results: list[Facts]) -> int:
-    """A comparison of no table proves nothing."""
-    verdicts = {each["result"] for each in results}
+def judge_results(session: Session, results: list[Facts]) -> int:
+    """An outbox can never be compared, so it doesn't count. A comparison of no other table proves nothing."""
+    outboxes = set(session.run(LIST_OUTBOXES))
+    verdicts = {each["result"] for each in results if (each["pipeline"], each["table"]) not in outboxes}
     return DIFFERS if "different" in verdicts else 0 if verdicts == {"equal"} else UNPROVED
 
 
@@ -105,7 +105,7 @@ def verify(arguments: Namespace) -> int:
         pipelines = [arguments.pipeline] if arguments.pipeline else list_pipeline_names(session)
         results = [result for pipeline in pipelines
                    for result in compare(session, "CALL kafka.verify(%s, %s::regclass)", pipeline, table)]
-    status = judge_results(results)
+        status = judge_results(session, results)
     if not results:
         say("there is no table to compare.")
     if arguments.json:
@@ -128,8 +128,8 @@ def repair(arguments: Namespace) -> int:
         procedure = "repair_expired" if arguments.expired else "repair"
         results = compare(session, f"CALL kafka.{procedure}(%s, %s::regclass, %s)", arguments.pipeline, table,
                           arguments.delete_stale)
-    print_results(results)
-    return judge_results(results)
+        print_results(results)
+        return judge_results(session, results)
 
 
 def resync(arguments: Namespace) -> None:

@@ -109,10 +109,11 @@ like(run_json('plan')->{errors}[0]{message}, qr/relay.yaml/, 'a file that is not
 $container->write_file($file);
 
 my $verified = run_json('verify');
-is(join(' ', $verified->{status}, map { @$_{qw(pipeline result missing)} } @{ $verified->{tables} }),
+my @orders   = grep { $_->{table} eq 'public.orders' } @{ $verified->{tables} };
+is(join(' ', $verified->{status}, map { @$_{qw(pipeline result missing)} } @orders),
 	'4 daily equal 0 daily_late different 2', 'verify finds the rows that a topic lacks');
-like(run(qw(verify daily)), qr/^0: /, 'an outbox does not keep a pipeline from being equal');
-like(run(qw(verify daily outbox)), qr/^5: .*outbox: no verdict/s, 'an outbox that is named has no verdict');
+like(run(qw(verify daily)), qr/^0: .*outbox: no verdict/s, 'an outbox does not keep a pipeline from being equal');
+like(run(qw(verify daily outbox)), qr/^5: .*outbox: no verdict/s, 'an outbox alone proves nothing');
 like(run(qw(verify daily order)), qr/^3: ERROR: .*no table public.order\n/, 'a mistyped table is refused');
 like(run(qw(pause dayly)), qr/^3: .*The pipelines are: daily, daily_late/s, 'a mistyped pipeline is refused');
 like(answer("yes\n", qw(repair daily_late orders)), qr/^0: .*orders: equal \(2 matching, 2 repaired\)/s,
