@@ -81,9 +81,11 @@ sub test_definitions
 	  foreach qw(create_pipeline create_pipeline_if_not_exists);
 	pooled(qq(SELECT kafka.alter_pipeline('$name', '{"tombstones": false}')),
 		"SELECT kafka.add_table('$name', 'items')",
-		qq(SELECT kafka.set_table('$name', 'items', '{"topic": "${name}_items"}')));
+		qq(SELECT kafka.set_table('$name', 'items', '{"topic": "${name}_items", "mask": {"v": "omit"}}')));
 	is(pooled(q(SELECT topic FROM kafka.pipeline_tables WHERE "table" = 'items'::regclass)), "${name}_items",
 		'add_table and set_table');
+	pooled("SELECT kafka.unmask('$name', 'items', '{v}')");
+	is(pooled(q(SELECT count(*) FROM kafka.pipeline_columns WHERE sent_as <> 'clear')), 0, 'unmask');
 	pooled("SELECT kafka.remove_table('$name', 'items')", "CALL kafka.pause('$name')");
 	is(pooled('SELECT state FROM kafka.pipelines'), 'stopped', 'pause');
 	like((try_pooled("CALL kafka.verify('$name')"))[1], qr/pipeline "$name"/, 'a procedure that fails');
@@ -107,6 +109,8 @@ sub test_records
 
 	my @events = consume("${name}_events");
 	is_deeply([ map { $_->{payload} } @events ], [qw(first second)], 'produce');
+	is(pooled("SELECT convert_from(value, 'UTF8') FROM kafka.read('$name', '$name.public.orders', 1)"),
+		(consume("$name.public.orders"))[-1]{payload}, 'read');
 	is_deeply([ map { $_->{headers}{actor} } @events, consume("$name.public.orders") ],
 		[ 'ada', undef, 'ada', undef ], "headers reach no other client's records");
 	like(pooled(q(SELECT kafka.serialize('"a"', 'pooled'))), qr/^\\x00[0-9a-f]{8}0261$/, 'serialize');
@@ -161,6 +165,14 @@ sub test_relay
 	my $id = query($source, 'INSERT INTO copied SELECT count(*) FROM copied RETURNING id');
 	is(pooled("SELECT kafka.wait_for_relay('$name', '4min')"), 't', 'wait_for_relay');
 	is(pooled('SELECT max(id) FROM copied'), $id, 'the relay has the row');
+	like(pooled("SELECT kafka.prepare_source_sql('$name', 'reader')"), qr/CREATE EVENT TRIGGER/, 'prepare_source_sql');
+	like(pooled("SELECT kafka.clean_source_sql('$name')"), qr/DROP SCHEMA/, 'clean_source_sql');
+	like((try_pooled("SELECT kafka.forget_lost_pipeline('gone')"))[1], qr/does not wait for a pipeline "gone"/,
+		'forget_lost_pipeline');
+	pooled("CALL kafka.release_source('$name')");
+	is(query($source, 'SELECT count(*) FROM pg_replication_slots'), 0, 'release_source');
+	pooled("CALL kafka.resync_relay('$name', unchanged => true)");
+	is(query($source, q(SELECT count(*) FROM pg_replication_slots WHERE NOT temporary)), 1, 'resync_relay');
 	pooled("CALL kafka.drop_relay('$name')");
 	is(query($source, 'SELECT count(*) FROM pg_replication_slots'), 0, 'drop_relay');
 	return;
