@@ -80,6 +80,24 @@ query($node, q(SELECT kafka.alter_pipeline('spared_rekeyed', '{"auto_repair": "a
 warnings_become($node, '', 'other options let the repair settle that warning');
 query($node, q(CALL kafka.drop_pipeline('spared_rekeyed')));
 
+# An unlogged partition changes after its warning, so the first repair is not the last one.
+query($node, <<'SQL');
+CREATE TABLE frail (id int PRIMARY KEY, n int) PARTITION BY LIST (id);
+CREATE TABLE frail_1 PARTITION OF frail FOR VALUES IN (1);
+CREATE TABLE frail_2 PARTITION OF frail DEFAULT;
+INSERT INTO frail SELECT generate_series(1, 3), 0;
+SQL
+create_pipeline($node, 'spared_frail', tables => ['frail'],
+	options => { auto_repair => 'rows', resend_history => \0, topic_partitions => 1 });
+query($node, 'ALTER TABLE frail_2 SET UNLOGGED; DELETE FROM frail WHERE id = 3');
+warnings_become($node, qr/^frail unlogged: .*[^.\n]$/m, 'the repair gives up while a partition is unlogged');
+query($node, $_) foreach 'UPDATE frail SET n = 1 WHERE id = 2; INSERT INTO frail VALUES (3, 0)',
+  'ALTER TABLE frail_2 SET LOGGED';
+warnings_become($node, '', 'SET LOGGED brings another repair');
+is(value((grep { $_->{key} eq '{"id":2}' } consume('spared_frail.public.frail'))[-1])->{after}{n}, 1,
+	'the topic gets what has changed in the unlogged partition');
+query($node, q(CALL kafka.drop_pipeline('spared_frail')));
+
 # The topic has the keys 1 and 3, and only a placeholder for the body of 3.
 query($node, <<'SQL');
 CREATE TABLE pruned (id int PRIMARY KEY, body text) PARTITION BY RANGE (id);
