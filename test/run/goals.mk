@@ -272,7 +272,8 @@ peers:
 			relay_memory
 
 headline:
-	@test/setup/install peers && test/bench/run peers peers_pgbench latency distance relay relay_bound cpu release
+	@test/setup/install peers && test/bench/run peers peers_pgbench latency distance relay relay_bound cpu && \
+		test/bench/run --rounds 7 release
 
 figures:
 	@test/bench/publish
