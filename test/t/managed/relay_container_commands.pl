@@ -109,9 +109,8 @@ like(run_json('plan')->{errors}[0]{message}, qr/relay.yaml/, 'a file that is not
 $container->write_file($file);
 
 my $verified = run_json('verify');
-my @orders   = grep { $_->{table} eq 'public.orders' } @{ $verified->{tables} };
-is(join(' ', $verified->{status}, map { @$_{qw(pipeline result missing)} } @orders),
-	'4 daily equal 0 daily_late different 2', 'verify finds the rows that a topic lacks');
+is(join(' ', $verified->{status}, map { $_ // '-' } map { @$_{qw(pipeline result missing)} } @{ $verified->{tables} }),
+	'4 daily equal 0 daily no verdict - daily_late different 2', 'verify finds the rows that a topic lacks');
 like(run(qw(verify daily)), qr/^0: .*outbox: no verdict/s, 'an outbox does not keep a pipeline from being equal');
 like(run(qw(verify daily outbox)), qr/^5: .*outbox: no verdict/s, 'an outbox alone proves nothing');
 like(run(qw(verify daily order)), qr/^3: ERROR: .*no table public.order\n/, 'a mistyped table is refused');
