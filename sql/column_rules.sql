@@ -90,7 +90,7 @@ SET search_path = passing, public;
 CREATE TABLE orders (id int PRIMARY KEY, state text, email text);
 CREATE TABLE open (LIKE orders INCLUDING ALL) PARTITION BY LIST (id);
 INSERT INTO orders VALUES (1);
-CALL kafka.create_pipeline('regress_rules', 'kafka', options => '{"include": "passing\\..*", "follow": "name",
+CALL kafka.create_pipeline('regress_rules', 'kafka', options => '{"include": "passing\\..*",
 	"column_rules": [{"pattern": ".*\\.(id|open\\..*|orders\\.(state|total))", "mask": "none"},
 		{"pattern": ".*\\.card", "mask": {"truncate": 4}}, {"pattern": ".*", "mask": "omit"}]}');
 CREATE VIEW kept AS SELECT "table", mask, w.kind FROM kafka.pipeline_tables
@@ -173,9 +173,9 @@ ALTER TABLE orders_new RENAME TO orders;
 SELECT FROM kafka.set_table('regress_rules', 'orders', '{"mask": {"email": {"truncate": 1}}}');
 TABLE kept;
 ROLLBACK;
--- A table that takes a name gets its kept masks without the option follow too.
+-- A table that takes a name gets its kept masks with "follow": "table" too.
 BEGIN;
-SELECT FROM kafka.alter_pipeline('regress_rules', '{"follow": null}');
+SELECT FROM kafka.alter_pipeline('regress_rules', '{"follow": "table"}');
 ALTER TABLE orders RENAME email TO total;
 DROP TABLE orders;
 CREATE TABLE orders (id int PRIMARY KEY, total text);

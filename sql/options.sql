@@ -19,6 +19,10 @@ CALL kafka.create_pipeline('regress_x', 'kafka', options => '{"table.include.lis
 CALL kafka.create_pipeline('regress_x', 'kafka', options => '["envelope"]');
 \echo :SQLSTATE
 CALL kafka.create_pipeline('regress_x', 'kafka', options => '"plain"');
+-- removed names
+CALL kafka.create_pipeline('regress_x', 'kafka', options => '{"oversize": "dead_letter"}');
+\echo :SQLSTATE
+CALL kafka.create_pipeline('regress_x', 'kafka', options => '{"resync_after_rewrite": true}');
 -- durations
 CALL kafka.create_pipeline('regress_x', 'kafka', options => '{"checkpoint_interval": "soon"}');
 \echo :SQLSTATE

@@ -278,7 +278,6 @@ settle_miss(const TkTable *table, Relation relation, const Gap *gap)
 {
 	const int	changes = TK_OP_UPDATE | TK_OP_DELETE;
 	bool		in_snapshot = tk_copies_has(RelationGetRelid(relation));
-	bool		follows_rewrites = tk_pipeline->options->resync_after_rewrite;
 
 	switch (gap->miss)
 	{
@@ -291,12 +290,10 @@ settle_miss(const TkTable *table, Relation relation, const Gap *gap)
 			break;
 		case TK_MISS_REWRITTEN:
 		case TK_MISS_MOVED:
-			/* ALTER TABLE asks for the snapshot of resync_after_rewrite itself. */
-			if (in_snapshot || (follows_rewrites && gap->miss == TK_MISS_MOVED))
-				repeat_snapshot(relation, gap->miss);
-			if (in_snapshot || follows_rewrites)
-				return;
-			break;
+			if (!in_snapshot)
+				break;
+			repeat_snapshot(relation, gap->miss);
+			return;
 		case TK_MISS_UNPROVEN:
 		case TK_MISS_LOCKED:
 			repeat_snapshot(relation, gap->miss);

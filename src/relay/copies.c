@@ -120,8 +120,8 @@ tk_report_to_pipeline(const TkSentTable *table, Oid relid, TkCopyDifference diff
 					  const char *why)
 {
 	bool		is_outbox = table->entry->outbox;
-	bool		sends_rows = first ? table->options->snapshot : difference != TK_COPY_SAME &&
-	((table->options->resync_after_rewrite && !is_outbox) || lacks_fetched_rows(table->d, relid));
+	bool		sends_rows = first ? table->options->snapshot :
+	difference != TK_COPY_SAME && lacks_fetched_rows(table->d, relid);
 
 	if (sends_rows && first)
 		tk_request_first_rows(table->d, relid, is_outbox);

@@ -448,21 +448,6 @@ list_present_tables(TkConnector *c)
 							cause != NULL ? tk_show_setting(cause) : c->listed_by));
 }
 
-/* The connector's settings hold for a name, so a table that replaces another one must get its options. */
-static void
-follow_names(TkConnector *c)
-{
-	ListCell   *lc;
-
-	foreach(lc, c->tables)
-	{
-		if (((const TkCapturedTable *) lfirst(lc))->options == NIL)
-			continue;
-		tk_add_option(c, NULL, "follow", tk_write_string("name"));
-		return;
-	}
-}
-
 static void
 note_toasted_values(TkConnector *c)
 {
@@ -484,7 +469,6 @@ void
 tk_translate_selection(TkConnector *c)
 {
 	note_toasted_values(c);
-	follow_names(c);
 	if (c->listed_by != NULL)
 		list_present_tables(c);
 	if (c->source != NULL)

@@ -148,9 +148,14 @@ translate_snapshot(TkConnector *c)
 		ereport(NOTICE, (errmsg("snapshot.mode=always is read as initial"), errdetail(RESTARTS)));
 		tk_add_note(c, RESTARTS);
 	}
-	tk_add_option(c, NULL, "snapshot", tk_write_string(copies ? "initial" : "none"));
+
+	/* A connector never sends a row again by itself, and deletes no key without a DELETE. */
+	tk_add_option(c, NULL, "auto_repair", tk_write_string("off"));
 	if (!copies)
+	{
+		tk_add_option(c, NULL, "snapshot", tk_write_string("none"));
 		return;
+	}
 	tk_judge_settings(c, "snapshot.", partial);
 	tk_add_note(c, "Unlike the connector's, the snapshot has no generated columns, no unlogged tables, and no rows of "
 				"a child in its parent's topic.");

@@ -190,8 +190,8 @@ tk_find_silent_trust(Oid relid)
 }
 
 /*
- * Deletes the requests that the comparison has answered, and warns or requests a snapshot.  A request with 0 attempts
- * has come during the comparison, and stays.  what: ends the sentence "its topic ..."; NULL if the topic is right.
+ * Deletes the requests that the comparison has answered, and warns.  A request with 0 attempts has come during the
+ * comparison, and stays.  what: ends the sentence "its topic ..."; NULL if the topic is right.
  */
 static void
 conclude(Oid relid, TkWarningKind kind, const char *what)
@@ -199,7 +199,6 @@ conclude(Oid relid, TkWarningKind kind, const char *what)
 	TkWarning	warning = {.kind = kind,.table = relid};
 	bool		has_stale_keys = kind == TK_WARNING_SKIPPED;
 	bool		has_new_file = tk_find_silent_trust(relid) != TK_TRUST_USER;
-	bool		resyncs = has_new_file && tk_pipeline->options->resync_after_rewrite;
 	List	   *leaves = NIL;
 	ListCell   *lc;
 
@@ -222,10 +221,7 @@ conclude(Oid relid, TkWarningKind kind, const char *what)
 	warning.reason = psprintf("table %s %s, and its topic %s", tk_qualified_name(relid),
 							  has_new_file ? "has got a new file at the source" :
 							  "may have been changed while the relay was released", what);
-	if (resyncs)
-		tk_request_later(tk_pipeline->definition, leaves, TK_REQUEST_COPY, TK_REPEAT_REWRITE);
-	if (has_stale_keys || !resyncs)
-		tk_warn(tk_pipeline->definition, &warning);
+	tk_warn(tk_pipeline->definition, &warning);
 	tk_note_table_change();
 }
 

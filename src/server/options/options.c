@@ -32,7 +32,6 @@ const char *const tk_operation_names[TK_OPERATIONS] = {"insert", "update", "dele
 	{{"insert", TK_OP_INSERT}, {"update", TK_OP_UPDATE}, {"delete", TK_OP_DELETE}, {"truncate", TK_OP_TRUNCATE}}, \
 	EXPECTED("a list of insert, update, delete and truncate")
 #define PATTERNS EXPECTED("a list of regular expressions for \"schema.table\"")
-#define UNDELIVERABLE {{"fail", TK_UNDELIVERABLE_FAIL}, {"dead_letter", TK_UNDELIVERABLE_DEAD_LETTER}}
 #define OUTBOX_FORMATS \
 	{{"raw", TK_OUTBOX_RAW}, {"string", TK_OUTBOX_STRING}, {"json", TK_OUTBOX_JSON}, \
 	 {"json_with_schema", TK_OUTBOX_JSON_WITH_SCHEMA}}
@@ -130,18 +129,17 @@ static const OptionSpec pipeline_specs[] = {
 	{"metadata_headers", OPTION_BOOL, PIPELINE(metadata_headers)},
 	{"transaction_metadata", OPTION_BOOL, PIPELINE(transaction_metadata), false},
 	{"watermark_interval", OPTION_DURATION, PIPELINE(watermark_interval), 0, RANGE(10, INT_MAX)},
-	{"undeliverable", OPTION_WORD, PIPELINE(undeliverable), TK_UNDELIVERABLE_DEFAULT, UNDELIVERABLE},
-	{"oversize", OPTION_WORD, PIPELINE(oversize), TK_UNDELIVERABLE_DEFAULT, UNDELIVERABLE},
+	{"undeliverable", OPTION_WORD, PIPELINE(undeliverable), TK_UNDELIVERABLE_FAIL,
+	{{"fail", TK_UNDELIVERABLE_FAIL}, {"dead_letter", TK_UNDELIVERABLE_DEAD_LETTER}}},
 	{"cut_large_values", OPTION_BOOL, PIPELINE(cut_large_values), false},
 	{"standby_confirms", OPTION_INT, PIPELINE(standby_confirms), 0, RANGE(0, 100)},
 	{"snapshot", OPTION_WORD, PIPELINE(snapshot), false, {{"initial", true}, {"none", false}}},
 	{"snapshot_metadata", OPTION_BOOL, PIPELINE(snapshot_metadata), false},
-	{"resync_after_rewrite", OPTION_BOOL, PIPELINE(resync_after_rewrite), false},
-	{"resend_history", OPTION_BOOL, PIPELINE(resend_history), true},
+	{"resend_history", OPTION_BOOL, PIPELINE(resend_history), false},
 	{"resend_shared_keys", OPTION_BOOL, PIPELINE(resend_shared_keys), true},
-	{"auto_repair", OPTION_WORD, PIPELINE(auto_repair), TK_AUTO_REPAIR_OFF,
+	{"auto_repair", OPTION_WORD, PIPELINE(auto_repair), TK_AUTO_REPAIR_ALL,
 	{{"off", TK_AUTO_REPAIR_OFF}, {"rows", TK_AUTO_REPAIR_ROWS}, {"all", TK_AUTO_REPAIR_ALL}}},
-	{"follow", OPTION_WORD, PIPELINE(follow_name), false, {{"table", false}, {"name", true}}},
+	{"follow", OPTION_WORD, PIPELINE(follow_name), true, {{"table", false}, {"name", true}}},
 	{"set_replica_identity", OPTION_BOOL, PIPELINE(set_replica_identity), false},
 	{"include", OPTION_PATTERNS, PIPELINE(include), PATTERNS},
 	{"exclude", OPTION_PATTERNS, PIPELINE(exclude), PATTERNS},
@@ -208,6 +206,17 @@ static const OptionSpec table_specs[] = {
 	{0}
 };
 
+/* The names that a release has had for options of pipelines.  kafka.convert_options() converts the stored ones. */
+static const struct
+{
+	const char *name;
+	const char *hint;
+}			removed_options[] = {
+	{"oversize", "Use the option \"undeliverable\", which takes the same values."},
+	{"resync_after_rewrite",
+	"Leave the option out. The option \"auto_repair\", which is on by default, sends the rewritten rows."}
+};
+
 /* Is the option's field inside this member of TkPipelineOptions? */
 #define IS_PART_OF(spec, member) \
 	((spec)->offset >= offsetof(TkPipelineOptions, member) && \
@@ -269,8 +278,6 @@ tk_parse_pipeline_options(Jsonb *options, const char *what)
 	result->misreadings = tk_read_options(pipeline_specs, &options->root, result, what);
 
 	/* These defaults depend on other options. */
-	if (result->undeliverable == TK_UNDELIVERABLE_DEFAULT)
-		result->undeliverable = result->oversize;
 	if (!tk_has_option(options, "metadata_headers"))
 		result->metadata_headers = result->envelope->metadata_headers;
 	tk_complete_layout(result, options, what);
@@ -296,6 +303,19 @@ tk_parse_pipeline_options(Jsonb *options, const char *what)
 	return result;
 }
 
+static void
+refuse_removed_options(Jsonb *options, const char *what)
+{
+	for (int i = 0; i < (int) lengthof(removed_options); i++)
+	{
+		if (tk_has_option(options, removed_options[i].name))
+			ereport(ERROR,
+					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+					 errmsg("option \"%s\" of %s was removed", removed_options[i].name, what),
+					 errhint("%s", removed_options[i].hint)));
+	}
+}
+
 /*
  * Checks each option alone.  Whether they fit together is known only after the
  * change was merged with the stored options.
@@ -306,6 +326,7 @@ tk_check_pipeline_options(Jsonb *options, const char *what)
 	TkPipelineOptions alone = {.any_origin = true};
 	ListCell   *lc;
 
+	refuse_removed_options(options, what);
 	tk_refuse_misreadings(tk_read_options(pipeline_specs, &options->root, &alone, what));
 	tk_check_patterns(alone.include, "include", what);
 	tk_check_patterns(alone.exclude, "exclude", what);

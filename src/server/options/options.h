@@ -39,7 +39,6 @@ extern const char *const tk_operation_names[TK_OPERATIONS];
 /* What happens to a record that can't be sent */
 typedef enum TkUndeliverable
 {
-	TK_UNDELIVERABLE_DEFAULT,	/* not set: the same as fail */
 	TK_UNDELIVERABLE_FAIL,		/* the pipeline stops */
 	TK_UNDELIVERABLE_DEAD_LETTER	/* a description of the record is sent to another topic */
 } TkUndeliverable;
@@ -127,13 +126,11 @@ typedef struct TkPipelineOptions
 	TkLayout	layout;			/* names in UTF-8 */
 	TkRenames	renames;		/* likewise */
 	TkUndeliverable undeliverable;
-	TkUndeliverable oversize;	/* the name of "undeliverable" in version 1.0; if both are set, it has no effect */
 	bool		cut_large_values;	/* a record that is too large gets placeholders for its largest values */
 	int			standby_confirms;	/* only WAL that so many standbys have flushed is sent */
 	bool		snapshot;		/* existing rows are copied */
 	bool		snapshot_metadata;	/* a record tells of each snapshot's end */
 	int			watermark_interval; /* ms; 0: no watermarks */
-	bool		resync_after_rewrite;	/* … and again when ALTER TABLE has rewritten their table */
 	bool		resend_history; /* a migration may send rows whose keys the topic lacks */
 	bool		resend_shared_keys; /* after a delete, another row with the same key that isn't unique is sent */
 	bool		skip_unchanged; /* an UPDATE that changes no sent column has no record */

@@ -197,12 +197,6 @@ has_no_delete_records(const OptionUse *use)
 }
 
 static bool
-has_undeliverable(const OptionUse *use)
-{
-	return tk_find_option(use->pipeline->d.raw_options, "undeliverable") != NULL;
-}
-
-static bool
 creates_no_topics(const OptionUse *use)
 {
 	return !use->options->create_topics;
@@ -427,9 +421,7 @@ static const IdleRule pipeline_rules[] = {
 	{"generated_columns", NO_EFFECT("no table has a stored generated column"),.needs = has_generated_columns},
 	{"toast", NO_UPDATES},
 	{"resend_shared_keys", NO_OLD_ROWS},
-	{"resync_after_rewrite", ONLY_OUTBOXES},
 	{"resend_history", NO_EFFECT("auto_repair is off and snapshot is none"),.applies = resends_nothing},
-	{"oversize", NO_EFFECT("the option undeliverable is set"),.applies = has_undeliverable},
 	{"cut_large_values", ONLY_OUTBOXES},
 	{"envelope", ONLY_OUTBOXES},
 	{"deletes", NO_OLD_ROWS},
@@ -497,7 +489,7 @@ rule_applies(const IdleRule *rule, const OptionUse *use)
 static bool
 asks_for_something(Jsonb *given, const char *option)
 {
-	static const char *const on_by_default[] = {"tombstones", "register_schemas", "resend_shared_keys", "resend_history"};
+	static const char *const on_by_default[] = {"tombstones", "register_schemas", "resend_shared_keys"};
 	const JsonbValue *value = tk_find_option(given, option);
 
 	if (value == NULL || value->type != jbvBool || value->val.boolean)

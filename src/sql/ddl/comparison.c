@@ -286,20 +286,12 @@ static void
 act_on_diff(const TkDescription *before, const TkDescription *after, const TkDiff *diff)
 {
 	const TkSentTable *table = after->table;
-	const ListCell *lc;
 
 	tk_apply_rules_of_columns(table, diff);
 	if (diff->bits == TK_DIFF_TOPIC)
 	{
 		tk_pass_on_fields(table, before->topic, after->topic);
 		tk_warn_of_used_topic(table->d, table->relid);
-	}
-	foreach(lc, diff->details)
-	{
-		const TkDetail *detail = (const TkDetail *) lfirst(lc);
-
-		if (detail->difference == TK_DIFF_COLUMN_ADDED || detail->difference == TK_DIFF_COLUMN_FORM)
-			tk_follow_rewrite(table->d, detail->members, false);
 	}
 }
 

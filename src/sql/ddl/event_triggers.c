@@ -458,7 +458,7 @@ follow_new_columns(const TkDefinition *d, const TkTableEntry *entry, Node *stmt)
 
 	foreach(lc, castNode(AlterTableStmt, stmt)->cmds)
 	{
-		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 
 		if (command->subtype == AT_AddColumn)
 			added = lappend(added, castNode(ColumnDef, command->def)->colname);
@@ -470,7 +470,7 @@ follow_new_columns(const TkDefinition *d, const TkTableEntry *entry, Node *stmt)
 static void
 follow_renamed_column(const TkDefinition *d, const TkTableEntry *entry, Node *stmt)
 {
-	const		RenameStmt *rename = castNode(RenameStmt, stmt);
+	const RenameStmt *rename = castNode(RenameStmt, stmt);
 
 	tk_follow_column_name(d, entry, rename->subname, rename->newname);
 }
@@ -492,7 +492,7 @@ has_new_default(Oid relid, const char *name)
 
 /* Existing rows have got values that no event contains, as if the table had been rewritten: see tk_on_rewrite(). */
 static void
-follow_new_defaults(const AlterTableStmt * stmt, List *altered)
+follow_new_defaults(const AlterTableStmt *stmt, List *altered)
 {
 	List	   *filled = NIL;
 	ListCell   *lc;
@@ -500,7 +500,7 @@ follow_new_defaults(const AlterTableStmt * stmt, List *altered)
 
 	foreach(lc, stmt->cmds)
 	{
-		const		AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
+		const AlterTableCmd *command = lfirst_node(AlterTableCmd, lc);
 
 		foreach(table, command->subtype == AT_AddColumn ? altered : NIL)
 		{
@@ -511,8 +511,6 @@ follow_new_defaults(const AlterTableStmt * stmt, List *altered)
 	filled = tk_make_oid_set(filled);
 	foreach(lc, filled)
 		tk_note_eventless(TK_DIFF_DEFAULT_ADDED, lfirst_oid(lc));
-	foreach(lc, filled != NIL ? tk_definitions_at_home() : NIL)
-		tk_follow_rewrite((const TkDefinition *) lfirst(lc), filled, false);
 }
 
 /*
@@ -582,7 +580,7 @@ tk_on_alter(PG_FUNCTION_ARGS)
 	Privileged	saved;
 	Node	   *stmt;
 	TkCommand	command;
-	const		RangeVar *named;
+	const RangeVar *named;
 	List	   *altered;
 	List	   *republished;
 	List	   *joining;
@@ -678,12 +676,16 @@ tk_on_alter(PG_FUNCTION_ARGS)
 static void
 note_rewrite(Oid relid, int reason)
 {
+	ListCell   *lc;
+
 	if ((reason & AT_REWRITE_DEFAULT_VAL) != 0)
 		tk_note_eventless(TK_DIFF_DEFAULT_ADDED, relid);
 	if ((reason & AT_REWRITE_ALTER_PERSISTENCE) != 0)
 	{
 		tk_note_eventless(TK_DIFF_UNLOGGED, relid);
 		tk_report_ddl(NULL);
+		foreach(lc, tk_definitions_at_home())
+			tk_follow_persistence(lfirst(lc), relid);
 	}
 }
 
@@ -700,7 +702,6 @@ tk_on_rewrite(PG_FUNCTION_ARGS)
 	Oid			relid;
 	int			reason;
 	Privileged	saved;
-	ListCell   *lc;
 
 	check_event_trigger(fcinfo, "kafka.on_rewrite()");
 	if (!tk_has_pipelines())
@@ -709,8 +710,6 @@ tk_on_rewrite(PG_FUNCTION_ARGS)
 	reason = DatumGetInt32(OidFunctionCall0(F_PG_EVENT_TRIGGER_TABLE_REWRITE_REASON));
 	tk_begin_section(&saved);
 	note_rewrite(relid, reason);
-	foreach(lc, tk_definitions_at_home())
-		tk_follow_rewrite(lfirst(lc), list_make1_oid(relid), (reason & AT_REWRITE_ALTER_PERSISTENCE) != 0);
 	tk_end_section(&saved);
 	PG_RETURN_NULL();
 }

@@ -31,7 +31,7 @@ typedef enum Condition
 {
 	ALWAYS,						/* nothing: whoever reports it has checked for rows */
 	NOT_COPIED,					/* the pipeline makes no snapshots */
-	NOT_RESYNCED,				/* the option resync_after_rewrite is off */
+	SENDS_CHANGES,				/* the table is no outbox */
 	HAS_ROWS,
 	HAD_TOPIC,					/* HAS_ROWS, and it hasn't only joined and left in this transaction */
 	HAS_SENT_ROWS,				/* it has rows, and no unfinished snapshot will send them all again */
@@ -92,11 +92,11 @@ static const Rule rules[] = {
 	"field \"%o\" of table %t is named \"%s\" from now on, but its topic's earlier records have the old name", NULL},
 	{TK_DIFF_FIELD_REUSED, 0, 0, HAS_ROWS, TK_WARNING_FIELD_REUSED,
 	"the earlier records of table %t have the values of another column in field \"%s\"", NULL},
-	{TK_DIFF_COLUMN_FORM, 0, TK_OP_UPDATE, NOT_RESYNCED, TK_WARNING_REWRITTEN,
+	{TK_DIFF_COLUMN_FORM, 0, TK_OP_UPDATE, SENDS_CHANGES, TK_WARNING_REWRITTEN,
 	"column \"%s\" of table %t is sent in another form from now on, but the old one stays in its topic", NULL},
-	{TK_DIFF_REWRITTEN, 0, TK_OP_UPDATE, NOT_RESYNCED, TK_WARNING_REWRITTEN,
+	{TK_DIFF_REWRITTEN, 0, TK_OP_UPDATE, SENDS_CHANGES, TK_WARNING_REWRITTEN,
 	"column \"%s\" of table %t was rewritten, but the new values are not in its topic", NULL},
-	{TK_DIFF_COLUMN_ADDED, 0, TK_OP_UPDATE, NOT_RESYNCED, TK_WARNING_COLUMN_ADDED,
+	{TK_DIFF_COLUMN_ADDED, 0, TK_OP_UPDATE, SENDS_CHANGES, TK_WARNING_COLUMN_ADDED,
 	"column \"%s\" of table %t is sent from now on, but the rows in its topic lack it", NULL},
 	{TK_DIFF_KEY_COLUMNS, 0, 0, ALWAYS, TK_WARNING_KEY_CHANGED,
 		"the keys of table %t are different in Kafka from now on, so a row's next record doesn't replace its "
@@ -110,7 +110,7 @@ static const Rule rules[] = {
 	"%s is unlogged, so rows that it loses stay in the topic of table %t", NULL},
 	{TK_DIFF_ATTACHED, 0, TK_OP_INSERT, NOT_COPIED, TK_WARNING_ROWS_MISSING,
 	"%s was attached, but its rows are not in the topic of table %t", NULL},
-	{TK_DIFF_DEFAULT_ADDED, 0, TK_OP_UPDATE, NOT_RESYNCED, TK_WARNING_COLUMN_ADDED,
+	{TK_DIFF_DEFAULT_ADDED, 0, TK_OP_UPDATE, SENDS_CHANGES, TK_WARNING_COLUMN_ADDED,
 	"%s has a new column with a default, but the existing rows lack that column in the topic of table %t", NULL},
 	{TK_DIFF_RELABELLED, 0, TK_OP_UPDATE, ALWAYS, TK_WARNING_LABEL_RENAMED,
 	"%s has an enum whose label was renamed, but the old one stays in the topic of table %t", NULL},
@@ -192,8 +192,8 @@ holds(Condition condition, const TkSentTable *table)
 			return true;
 		case NOT_COPIED:
 			return !table->options->snapshot;
-		case NOT_RESYNCED:
-			return !table->options->resync_after_rewrite && !table->entry->outbox;
+		case SENDS_CHANGES:
+			return !table->entry->outbox;
 		case HAS_ROWS:
 			return !table->entry->outbox && has_rows(table);
 		case HAD_TOPIC:

@@ -195,18 +195,9 @@ tk_forget_copy_later(const TkDefinition *d, Oid relid)
 }
 
 void
-tk_follow_rewrite(const TkDefinition *d, const List *relids, bool persistence)
+tk_follow_persistence(const TkDefinition *d, Oid relid)
 {
-	const TkPipelineOptions *options = tk_options_of(d);
-	List	   *published;
-
-	if ((!persistence && !options->resync_after_rewrite) || !OidIsValid(tk_own_table("copy_request")))
-		return;
-	published = tk_published_leaves_among(d, relids);
-	if (persistence)
-		tk_request_later(d, published, TK_REQUEST_FORGET, TK_REPEAT_AWAY);
-	else						/* The events of an outbox are what they were. */
-		tk_request_later(d, tk_without_outboxes(d, published), TK_REQUEST_COPY, TK_REPEAT_REWRITE);
+	tk_request_later(d, tk_published_leaves_among(d, list_make1_oid(relid)), TK_REQUEST_FORGET, TK_REPEAT_AWAY);
 }
 
 /* SQL: kafka.cancel_snapshot(pipeline name, "table" regclass) → void */

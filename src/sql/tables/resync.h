@@ -15,12 +15,10 @@
 extern List *tk_find_named_leaves(FunctionCallInfo fcinfo, const TkDefinition *d);
 
 /*
- * ALTER TABLE rewrites these tables, and no event will contain their new values.  Asks
- * for a copy of those that belong to the pipeline, if the pipeline has the option
- * resync_after_rewrite.  persistence: a table becomes unlogged, and so leaves the
- * pipeline; if it comes back, it is copied.  Needs SPI, in a privileged section.
+ * Forgets the snapshot of a table that becomes unlogged, and so leaves the pipeline.  If the table comes back, it gets
+ * a new snapshot.  Needs SPI, in a privileged section.
  */
-extern void tk_follow_rewrite(const TkDefinition *d, const List *relids, bool persistence);
+extern void tk_follow_persistence(const TkDefinition *d, Oid relid);
 
 /*
  * Forgets that the table's existing rows were copied, or are to be.  If the table is
