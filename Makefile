@@ -14,7 +14,9 @@ endif
 
 MODULE_big = transactional_kafka
 EXTENSION = transactional_kafka
-DATA = $(wildcard sql/scripts/transactional_kafka--*.sql)
+VERSION_HERE := $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" transactional_kafka.control)
+SCRIPT = sql/scripts/transactional_kafka--
+DATA_built = $(SCRIPT)$(VERSION_HERE).sql $(patsubst sql/migrations/%,$(SCRIPT)%,$(wildcard sql/migrations/*--*.sql))
 C_FILES := $(sort $(wildcard src/*.c src/*/*.c src/*/*/*.c))
 H_FILES := $(wildcard src/*.h src/*/*.h src/*/*/*.h)
 OBJS = $(C_FILES:.c=.o)
@@ -92,6 +94,24 @@ uninstall: uninstall-documents
 .PHONY: uninstall-documents
 uninstall-documents:
 	rm -rf '$(DESTDIR)$(docdir)/$(docmoduledir)'
+
+# Today's schema is written once.  The install script has all of it.  An update script has the changes of tables and
+# rows, and the last one also replaces the functions and views.  A view follows the functions and views that it reads.
+TABLES = $(patsubst %,sql/schema/tables/%.sql,pipelines progress snapshots topics ddl warnings produce relay relay_reads)
+ROUTINES = $(patsubst %,sql/schema/routines/%.sql,\
+		triggers pipelines tables states checkpoints snapshots repairs metrics produce patterns relay relay_internal \
+		failover) $(sort $(wildcard src/relay/receiver/*.sql))
+OR_REPLACE = /^CREATE (FUNCTION|PROCEDURE|VIEW) / { sub("CREATE", "& OR REPLACE") }
+join_files = $(MKDIR_P) $(@D) && awk 'FNR == 1 && NR > 1 { print "" } $1 1' $(filter %.sql,$^) >$@
+
+$(SCRIPT)$(VERSION_HERE).sql: sql/schema/begin.sql $(TABLES) $(ROUTINES) sql/schema/install.sql \
+		sql/schema/privileges.sql Makefile
+	$(join_files)
+$(SCRIPT)%--$(VERSION_HERE).sql: sql/schema/begin.sql sql/migrations/%--$(VERSION_HERE).sql $(ROUTINES) \
+		sql/migrations/finish.sql sql/schema/privileges.sql Makefile
+	$(call join_files,$(OR_REPLACE))
+$(SCRIPT)%.sql: sql/schema/begin.sql sql/migrations/%.sql Makefile
+	$(join_files)
 
 # The library has the script that a relay runs at its source, as a string for each line.
 src/relay/source.o: src/relay/source.inc

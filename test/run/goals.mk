@@ -83,9 +83,7 @@
 ##   make figures            writes the last results of these into the pages and charts that show them
 ##
 ## Generated files
-##   make schema             writes the relay's functions into the newest update script, and doc/schema.txt anew, which
-##                           shows the SQL objects of a new installation; also the JSON Schema of a relay's file, and
-##                           doc/command.md
+##   make schema             writes the JSON Schema of a relay's file, and the help of kafka-relay in doc/command.md
 ##   make stored-records     writes test/t/upgrade/records anew, with the binaries of 1.1 to 1.3 and 1.5 to 1.7;
 ##                           VERSIONS=1.3 chooses some
 ##   make times              keeps the times of the last run in test/lists/times, by which the TAP files are ordered
@@ -135,13 +133,9 @@ updates:
 stored-records:
 	@test/run/releases store $(VERSIONS)
 
-# The test runs as another user if the caller is root.
 schema:
-	@src/relay/receiver/generate
 	@docker/generate_schema.py
 	@docker/generate_command_page.py
-	@folder=$$(mktemp -d) && trap 'rm -r "$$folder"' EXIT && { [ "$$(id -u)" != 0 ] || chown postgres: "$$folder"; } && \
-		TK_SCHEMA=$$folder/schema.txt test/check tap upgrade/current_schema.pl && cp "$$folder/schema.txt" doc/
 
 site:
 	@test/style/site

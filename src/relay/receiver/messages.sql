@@ -2,7 +2,7 @@
 --	  Receives the source's messages, in the apply worker.
 --
 -- A message comes from another server, and is data.  So the functions of this folder quote each name and value, look up
--- each type, and evaluate no expression of the source.  "make schema" writes them into the newest update script.
+-- each type, and evaluate no expression of the source.
 
 -- Stores the history in which the tap has proved the stream (tap/history.c).  A gap in the numbers shows the one loss that
 -- positions can't: the source was restored from a copy of its disk, and has written as much WAL again.

@@ -1,0 +1,64 @@
+-- The tables of pipelines, their columns and their masks
+
+CREATE FUNCTION kafka.add_table(pipeline name, "table" regclass, options jsonb DEFAULT '{}') RETURNS void
+AS 'MODULE_PATHNAME', 'tk_add_table' LANGUAGE C PARALLEL UNSAFE;
+COMMENT ON FUNCTION kafka.add_table(name, regclass, jsonb) IS
+'adds a table to a pipeline: all transactions that commit after the caller''s are sent with it';
+
+CREATE FUNCTION kafka.set_table(pipeline name, "table" regclass, options jsonb) RETURNS void
+AS 'MODULE_PATHNAME', 'tk_set_table' LANGUAGE C PARALLEL UNSAFE;
+COMMENT ON FUNCTION kafka.set_table(name, regclass, jsonb) IS
+'changes options of a table in a pipeline, in force at commit; null resets one';
+
+CREATE FUNCTION kafka.remove_table(pipeline name, "table" regclass) RETURNS void
+AS 'MODULE_PATHNAME', 'tk_remove_table' LANGUAGE C PARALLEL UNSAFE;
+COMMENT ON FUNCTION kafka.remove_table(name, regclass) IS
+'removes a table from a pipeline: what has committed before the caller''s transaction is still sent';
+
+CREATE FUNCTION kafka.unmask(pipeline name, "table" regclass, columns text[]) RETURNS void
+AS 'MODULE_PATHNAME', 'tk_unmask' LANGUAGE C;
+COMMENT ON FUNCTION kafka.unmask(name, regclass, text[]) IS 'takes columns out of the option mask of a table';
+
+CREATE FUNCTION kafka.published(OUT pipeline_id integer, OUT "table" regclass, OUT topic text, OUT key text[],
+	OUT columns text[], OUT filter pg_node_tree, OUT operations text[])
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'tk_published' LANGUAGE C STRICT STABLE PARALLEL UNSAFE;
+COMMENT ON FUNCTION kafka.published() IS
+'what this database''s pipelines publish now; see the view kafka.pipeline_tables';
+
+CREATE VIEW kafka.pipeline_tables WITH (security_barrier) AS
+SELECT p.name AS pipeline, t."table", t.topic, t.key, t.columns, pg_catalog.pg_get_expr(t.filter, t."table") AS filter,
+	t.operations,
+	(SELECT pg_catalog.jsonb_object_agg(m.key, m.value)
+	 FROM (SELECT t."table" UNION SELECT a.relid FROM pg_catalog.pg_partition_ancestors(t."table") a) f("table")
+		JOIN kafka.pipeline_table o ON o.pipeline_id = p.pipeline_id AND o."table" = f."table"
+		CROSS JOIN pg_catalog.jsonb_each(o.options -> 'mask') m) AS mask
+FROM kafka.pipeline p
+	JOIN kafka.published() t USING (pipeline_id)
+WHERE pg_catalog.pg_has_role(p.owner, 'USAGE') OR pg_catalog.pg_has_role('pg_monitor', 'USAGE');
+COMMENT ON VIEW kafka.pipeline_tables IS
+'what each pipeline sends of which table, as its publications say now; the rows of a partition are its published root''s';
+COMMENT ON COLUMN kafka.pipeline_tables.topic IS 'null: each row of an outbox names its topic, or the table has no legal one';
+COMMENT ON COLUMN kafka.pipeline_tables.key IS 'the columns of the records'' key; null: none';
+COMMENT ON COLUMN kafka.pipeline_tables.columns IS 'the columns that are sent, unless mask omits them';
+COMMENT ON COLUMN kafka.pipeline_tables.filter IS 'which rows are sent; null: all';
+COMMENT ON COLUMN kafka.pipeline_tables.operations IS 'which changes are sent';
+COMMENT ON COLUMN kafka.pipeline_tables.mask IS 'the columns that are not sent in clear; null: none';
+
+CREATE FUNCTION kafka.published_masks(OUT pipeline name, OUT "table" regclass, OUT "column" name, OUT sent_as text,
+	OUT mask jsonb, OUT decided_by text, OUT rule integer, OUT pattern text) RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'tk_published_masks' LANGUAGE C;
+COMMENT ON FUNCTION kafka.published_masks() IS 'internal: the rows of the view kafka.pipeline_columns';
+
+CREATE VIEW kafka.pipeline_columns WITH (security_barrier) AS SELECT * FROM kafka.published_masks();
+COMMENT ON VIEW kafka.pipeline_columns IS 'how each pipeline sends each column of its tables, and why';
+COMMENT ON COLUMN kafka.pipeline_columns.sent_as IS 'clear, hash, truncate, replace or omit';
+COMMENT ON COLUMN kafka.pipeline_columns.decided_by IS
+'the option that decides, or default, publication or missing_type';
+COMMENT ON COLUMN kafka.pipeline_columns.rule IS 'the number of the rule in the option column_rules, from 1';
+
+-- The guards of the container (docker/kafka_relay) decide by the results of these functions.
+CREATE FUNCTION kafka.published_keys(pipeline name, OUT "table" regclass, OUT key bigint, OUT partition_by bigint,
+	OUT value bigint)
+RETURNS SETOF record AS 'MODULE_PATHNAME', 'tk_published_keys' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.published_keys(name) IS 'internal: digests of the keys, partitions and values of each table';

@@ -1,0 +1,74 @@
+-- The definitions of pipelines.  The extension's functions write them for their callers, and dumps have them.
+
+CREATE SEQUENCE kafka.pipeline_id_seq AS integer;
+SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline_id_seq', '');
+
+CREATE TABLE kafka.pipeline (
+	pipeline_id integer PRIMARY KEY DEFAULT pg_catalog.nextval('kafka.pipeline_id_seq'),
+	name name NOT NULL UNIQUE,
+	owner regrole NOT NULL,
+	server name NOT NULL,
+	server_oid oid NOT NULL,
+	publication name,				-- a publication that the user has made; NULL = the pipeline's own ones
+	publication_oid oid,
+	options jsonb NOT NULL DEFAULT '{}',
+	enabled boolean NOT NULL DEFAULT true,		-- false = paused
+	dropping boolean NOT NULL DEFAULT false,
+	generation bigint NOT NULL DEFAULT 1,		-- counts all changes of the definition
+	resumes bigint NOT NULL DEFAULT 0,		-- number of calls of resume(); each ends an older sticky state
+	accept_lsn pg_lsn,				-- position of accept_position(), for the start
+	accept_resumes bigint,				-- after this number of resumes
+	accept_timeline integer,				-- the call belongs to the server that was on this timeline
+	has_source_defaults boolean NOT NULL DEFAULT true	-- false: on a relay, only constant defaults are in the keys
+);
+SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline', 'WHERE NOT dropping');
+
+-- Decoding reads the tables' masks as they were when a row was written, so "options" must not be TOASTed.  There is no
+-- reference to kafka.pipeline, because pg_restore --jobs loads the two tables in any order.
+CREATE TABLE kafka.pipeline_table (
+	pipeline_id integer NOT NULL,
+	"table" regclass NOT NULL,
+	options jsonb NOT NULL DEFAULT '{}',
+	dropped_at pg_lsn,				-- the table was dropped, but its WAL up to here may not be sent yet
+	named boolean,					-- "tables" or add_table() has named it; NULL in rows from before version 1.3
+	kept_hidden jsonb,				-- the masks that DDL has taken from rules, each with whether a warning names it
+	PRIMARY KEY (pipeline_id, "table")
+) WITH (user_catalog_table = true);
+ALTER TABLE kafka.pipeline_table ALTER options SET STORAGE MAIN;
+
+-- A dump has the masks of a table that is no part of its pipeline if they hold for a table that is.  It also has them
+-- if DDL has kept one, because the table may join later under a name that no rule hides.  The dump may exclude the
+-- other tables, such as detached partitions, and one unknown name would make the restore of all rows fail.
+SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline_table', $$WHERE (dropped_at IS NULL OR options ? 'mask')
+AND "table" IN (SELECT oid FROM pg_catalog.pg_class) AND (pipeline_id, "table"::oid) IN (WITH RECURSIVE
+	sent(id, oid) AS (SELECT pipeline_id, t."table"::oid FROM kafka.pipeline_table t JOIN kafka.pipeline p
+		USING (pipeline_id) WHERE (t.dropped_at IS NULL OR t.kept_hidden IS NOT NULL) AND NOT p.dropping),
+	above AS (TABLE sent UNION SELECT id, inhparent FROM above JOIN pg_catalog.pg_inherits ON inhrelid = oid),
+	below AS (TABLE sent UNION SELECT id, inhrelid FROM below JOIN pg_catalog.pg_inherits ON inhparent = oid)
+	TABLE above UNION TABLE below)$$);
+
+-- What resume() must know about a restore. The columns are those of kafka.pipeline_table, whose rows arrive here first.
+CREATE TABLE kafka.unrestored (
+	pipeline_id integer,				-- NULL = the COPY into kafka.pipeline_table has succeeded
+	"table" text,					-- it did not exist; NULL = the pipeline depends on that COPY
+	options jsonb DEFAULT '{}',
+	dropped_at pg_lsn,
+	named boolean,
+	kept_hidden jsonb
+);
+ALTER TABLE kafka.unrestored REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
+
+-- Where a pipeline has taken over from a connector. Decoding reads this table as a catalog, to tell the changes that are
+-- older than the pipeline.
+CREATE TABLE kafka.takeover (
+	pipeline_id integer PRIMARY KEY,
+	slot name NOT NULL,				-- the connector's
+	start_lsn pg_lsn NOT NULL,			-- it has sent the transactions that commit before,
+	xid xid NOT NULL,				-- and of this one (0 = none)
+	change_lsn pg_lsn NOT NULL,			-- the changes before this position,
+	changes bigint NOT NULL,			-- and so many at it
+	created_lsn pg_lsn NOT NULL,			-- the end of the WAL when the pipeline was created
+	tables jsonb NOT NULL,				-- the options that tables had then, by their OIDs
+	source_end pg_lsn				-- not null: this and start_lsn are positions of a relay's source
+) WITH (user_catalog_table = true);
+ALTER TABLE kafka.takeover ENABLE ROW LEVEL SECURITY;

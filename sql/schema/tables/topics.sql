@@ -1,0 +1,70 @@
+-- What pipelines have written to each topic.  The tables that DDL writes have no key, because with one an open
+-- transaction would hold up others.
+
+-- The topics in which a pipeline may have committed records. A start looks there for missing transaction markers,
+-- and compares their ids. The rows outlast a dropped pipeline, for a warning when another one gets such a topic.
+CREATE TABLE kafka.written_topic (
+	pipeline_id integer NOT NULL,			-- a reference would lock the pipeline's row
+	topic text COLLATE "C" NOT NULL,
+	checkpoint_id bigint NOT NULL,			-- this checkpoint commits only when the awaited standbys have the row
+	id uuid,					-- Kafka's; zeros = it was deleted, NULL = not known
+	partitions integer NOT NULL DEFAULT 0,		-- when the topic was last asked about; 0 = not known
+	compacted boolean,				-- likewise; NULL = not known
+	cluster text NOT NULL DEFAULT '',		-- the id of the Kafka cluster in which "id" holds; empty = not known
+	first_offsets bigint[],				-- where each partition ended before this row; NULL = empty, or not known
+	PRIMARY KEY (pipeline_id, topic)
+);
+CREATE INDEX ON kafka.written_topic (topic);
+ALTER TABLE kafka.written_topic ENABLE ROW LEVEL SECURITY;
+
+-- The values that a key_field has had in a topic, and the table whose records have had each of them last
+CREATE TABLE kafka.written_tag (
+	pipeline_id integer NOT NULL,
+	topic text COLLATE "C" NOT NULL,
+	tag text COLLATE "C" NOT NULL,			-- '' = the topic of a single table, with auto_repair
+	"table" oid NOT NULL
+);
+CREATE INDEX ON kafka.written_tag (pipeline_id, topic, tag);
+ALTER TABLE kafka.written_tag REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
+
+-- The ids of schemas that a pipeline's records have. Its worker asks whether the schema registry still has them.
+CREATE TABLE kafka.written_schema (
+	pipeline_id integer,				-- a reference would lock the pipeline's row
+	hash bigint,					-- of the next six columns
+	topic text COLLATE "C" NOT NULL,
+	is_key boolean NOT NULL,
+	subject bytea NOT NULL,				-- in UTF-8, whatever the database's encoding is
+	format text NOT NULL,				-- the registry's schemaType
+	schema bytea NOT NULL,				-- in UTF-8
+	id integer NOT NULL,
+	since timestamptz NOT NULL,
+	PRIMARY KEY (pipeline_id, hash)
+);
+ALTER TABLE kafka.written_schema ENABLE ROW LEVEL SECURITY;
+
+-- The columns that were masked or left out in each topic. A table that sends one there in clear gets a warning.
+CREATE TABLE kafka.masked_topic (
+	pipeline_id integer NOT NULL,			-- a reference would lock the pipeline's row
+	topic text COLLATE "C" NOT NULL,
+	"column" name NOT NULL,
+	"table" oid NOT NULL				-- it had topic and mask, and may be gone; 0 = it gets the warning too
+);
+CREATE INDEX ON kafka.masked_topic (pipeline_id, "table");
+CREATE INDEX ON kafka.masked_topic (pipeline_id, topic, "column");
+ALTER TABLE kafka.masked_topic REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
+
+-- Topics that may have the only copy of some keys, which auto_repair doesn't delete
+CREATE TABLE kafka.kept_keys (
+	pipeline_id integer NOT NULL,			-- a reference would lock the pipeline's row
+	topic text COLLATE "C" NOT NULL,
+	causes integer NOT NULL,			-- bits: 1 = a removed partition, 2 = a replaced table, 4 = another history,
+							-- 8 = "table" has left, with unsent changes up to lsn,
+							-- 16 = "table" was unlogged at lsn
+	latest timestamptz NOT NULL,
+	tag text COLLATE "C" NOT NULL DEFAULT '',	-- the keys' value in a key_field; '' = all keys,
+							-- '*' = those of tables that come to the topic later
+	"table" oid,
+	lsn pg_lsn
+);
+CREATE INDEX ON kafka.kept_keys (pipeline_id, topic, tag);
+ALTER TABLE kafka.kept_keys REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
