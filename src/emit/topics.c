@@ -144,7 +144,7 @@ tk_topics_init(void)
 
 	client_limits.record = tk_producer_max_record(producer);
 	client_limits.queue = tk_producer_max_queue(producer);
-	client_limits.compresses = tk_producer_compresses(producer);
+	client_limits.counts_compressed = tk_conf_codec(tk_pipeline->conf) != NULL && tk_conf_compresses(tk_pipeline->conf);
 	control.keysize = TK_TOPIC_MAX + 1;
 	control.entrysize = sizeof(TkTopicRoute);
 	control.hash = hash_topic;
@@ -180,10 +180,14 @@ tk_wants_dead_letters(void)
 	return tk_pipeline->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER;
 }
 
+/*
+ * With the default codec a record must fit uncompressed, because that codec may give way (worker/refusal.c).  Such a
+ * record also fits compressed: librdkafka sends a batch uncompressed if compression makes it larger.
+ */
 size_t
 tk_batch_limit(const TkTopicRoute *route)
 {
-	return client_limits.compresses && !tk_wants_dead_letters() ? 0 : route->max_batch;
+	return client_limits.counts_compressed && !tk_wants_dead_letters() ? 0 : route->max_batch;
 }
 
 /* The topic was asked for its limits: precomputes the size up to which a record needs no closer look. */

@@ -51,12 +51,12 @@ extern void tk_order_topic(const char *topic);
 /* Asks Kafka about a topic that has existed. */
 extern bool tk_is_topic_deleted(const char *topic);
 
-/* What the pool's producers take: one record, the values in their queue.  Do they compress? */
+/* What the pool's producers take: one record, the values in their queue */
 typedef struct TkClientLimits
 {
 	size_t		record;
 	size_t		queue;
-	bool		compresses;
+	bool		counts_compressed;	/* the user has chosen a codec, so a record's compressed size counts */
 } TkClientLimits;
 
 extern const TkClientLimits *const tk_client_limits;

@@ -44,6 +44,14 @@ tk_is_unsupported(int code)
 	return code == RD_KAFKA_RESP_ERR_UNSUPPORTED_VERSION || code == RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE;
 }
 
+/* Event Hubs answers a codec that it lacks as an old broker answers a new format of records. */
+bool
+tk_is_codec_refused(int code)
+{
+	return code == RD_KAFKA_RESP_ERR_UNSUPPORTED_FOR_MESSAGE_FORMAT ||
+		code == RD_KAFKA_RESP_ERR_UNSUPPORTED_COMPRESSION_TYPE;
+}
+
 bool
 tk_is_fenced(int code)
 {

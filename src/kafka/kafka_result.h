@@ -85,6 +85,9 @@ extern bool tk_is_answer(int code);
 /* Tells whether an error code means that the broker knows no version of a request that the client knows. */
 extern bool tk_is_unsupported(int code);
 
+/* Tells whether an error code for a compressed batch means that the broker lacks the codec. */
+extern bool tk_is_codec_refused(int code);
+
 /* Tells whether an error code means that another producer has taken over the transactional id. */
 extern bool tk_is_fenced(int code);
 

@@ -661,38 +661,40 @@ tk_new_branch(void)
 	return instance;
 }
 
+/* Replaces or adds a property, in a new array. */
+static void
+set_property(TkKafkaConf *conf, const char *name, const char *value)
+{
+	TkKafkaProperty *properties = tk_allocate((conf->nproperties + 1) * sizeof(TkKafkaProperty));
+	int			n = 0;
+
+	for (int i = 0; i < conf->nproperties; i++)
+	{
+		if (strcmp(conf->properties[i].name, name) != 0)
+			properties[n++] = conf->properties[i];
+	}
+	properties[n].name = name;
+	properties[n].value = value;
+	conf->properties = properties;
+	conf->nproperties = n + 1;
+}
+
 /*
- * The server's properties, but with batches that every topic takes that is
- * known: librdkafka has one batch.size for all, and the broker refuses a batch
- * that is over the topic's max.message.bytes.
+ * Returns the server's properties, but with batches that the brokers take.  librdkafka has one batch.size for all
+ * topics, and a broker refuses a batch that is over its topic's max.message.bytes.
  */
 const TkKafkaConf *
 tk_producer_conf(void)
 {
 	static TkKafkaConf conf;
 	int64		limit = tk_pipeline->entry->batch_limit;
-	TkKafkaProperty *properties;
+	const char *batch_size = tk_conf_value(tk_pipeline->conf, "batch.size");
 
 	conf = *tk_pipeline->conf;
-	if (limit == 0)
-		return &conf;
-	properties = tk_allocate((conf.nproperties + 1) * sizeof(TkKafkaProperty));
-	memcpy(properties, conf.properties, conf.nproperties * sizeof(TkKafkaProperty));
-	for (int i = 0; i < conf.nproperties; i++)
-	{
-		if (strcmp(properties[i].name, "batch.size") != 0)
-			continue;
-
-		/* The user's batches are small enough. */
-		if (strtoll(properties[i].value, NULL, 10) <= limit)
-			return &conf;
-		properties[i] = properties[--conf.nproperties];
-		break;
-	}
-	properties[conf.nproperties].name = "batch.size";
-	properties[conf.nproperties].value = psprintf(INT64_FORMAT, limit);
-	conf.nproperties++;
-	conf.properties = properties;
+	if (limit != 0 && (batch_size == NULL || strtoll(batch_size, NULL, 10) > limit))
+		set_property(&conf, "batch.size", psprintf(INT64_FORMAT, limit));
+	if (tk_pipeline->entry->refusal.codec && tk_conf_codec(&conf) == NULL)
+		set_property(&conf, "compression.type", "none");
 	return &conf;
 }
 

@@ -20,6 +20,9 @@
  * A record that is too large with the TOASTed values that the option "toast" has added is sent again without them.  Its size
  * is remembered as a limit for such values (emit/trial.c), so each refusal lowers that limit.
  * The option cut_large_values uses the same limit (emit/cut.c).
+ *
+ * If the brokers refuse the default codec, the next start sends the same records uncompressed.  Only shared memory
+ * keeps that, so the pipeline tries the codec again after it was changed or resumed, or the server has restarted.
  */
 #include "postgres.h"
 
@@ -64,6 +67,18 @@ note_refusal(const TkKafkaError *error)
 		return false;
 	refusal->topic = true;
 	return true;
+}
+
+/* Restarts the worker without compression, if the brokers have refused a codec that the user has not chosen. */
+static void
+give_up_refused_codec(const TkKafkaError *error)
+{
+	TkRefusal  *refusal = &tk_pipeline->entry->refusal;
+
+	if (!tk_is_codec_refused(error->code) || refusal->codec || tk_conf_codec(tk_pipeline->conf) != NULL)
+		return;
+	refusal->codec = true;
+	tk_restart("the brokers refuse " TK_DEFAULT_CODEC ", so it sends its records uncompressed");
 }
 
 void
@@ -137,6 +152,7 @@ tk_kafka_failed(const char *doing, const TkKafkaError *error)
 	const char *message = tk_strip_doing(error->message, doing);
 
 	tk_forward_logs();
+	give_up_refused_codec(error);
 	if (note_refusal(error))
 		ereport(ERROR,
 				(errcode(ERRCODE_FDW_ERROR),

@@ -556,6 +556,18 @@ tk_conf_has(const TkKafkaConf *user, const char *name)
 	return tk_conf_value(user, name) != NULL;
 }
 
+const char *
+tk_conf_codec(const TkKafkaConf *user)
+{
+	return tk_conf_value(user, tk_conf_has(user, "compression.type") ? "compression.type" : "compression.codec");
+}
+
+bool
+tk_conf_compresses(const TkKafkaConf *user)
+{
+	return tk_conf_codec(user) == NULL || strcasecmp(tk_conf_codec(user), "none") != 0;
+}
+
 bool
 tk_conf_uses_iam(const TkKafkaConf *user)
 {

@@ -87,6 +87,14 @@ extern bool tk_conf_user(struct rd_kafka_conf_s *conf, const TkKafkaConf *user, 
 extern const char *tk_conf_value(const TkKafkaConf *user, const char *name);
 extern bool tk_conf_has(const TkKafkaConf *user, const char *name);
 
+/* Returns the codec that the user has chosen, or NULL.  Producers then use TK_DEFAULT_CODEC. */
+extern const char *tk_conf_codec(const TkKafkaConf *user);
+
+#define TK_DEFAULT_CODEC "lz4"
+
+/* Does a producer with these properties compress its batches? */
+extern bool tk_conf_compresses(const TkKafkaConf *user);
+
 /*
  * The mechanism's name for Amazon MSK with IAM, as other programs have it.  For
  * librdkafka it is OAUTHBEARER, with tokens that aws_iam.c makes.

@@ -16,7 +16,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <strings.h>
 
 #include "kafka/client/kafka_client.h"
 #include "kafka/client/kafka_consumer.h"
@@ -74,10 +73,7 @@ struct TkConsumer
 static const char *
 choose_fetch_bytes(const TkKafkaConf *conf)
 {
-	const char *codec = tk_conf_value(conf, tk_conf_has(conf, "compression.type") ? "compression.type" :
-									  "compression.codec");
-
-	return codec == NULL || strcasecmp(codec, "none") == 0 ? "1048576" : "262144";
+	return tk_conf_compresses(conf) ? "262144" : "1048576";
 }
 
 TkConsumer *

@@ -144,6 +144,7 @@ struct TkProducer
 	int			end_us;			/* how long the answer to the latest one has taken; atomic */
 	size_t		queue_bytes;	/* the size of librdkafka's queue; a larger value never fits */
 	long		queue_headed;	/* the most records that may wait when a record with headers is added */
+	bool		compresses;
 	size_t		batch_bytes;	/* batch.size */
 	size_t		batch_records;	/* batch.num.messages */
 	size_t		sent_bytes;		/* of the records that this transaction has sent in batches, roughly */
@@ -190,6 +191,7 @@ static const TkDefault producer_defaults[] = {
 	{"queue.buffering.max.messages", "100000", NULL},
 	{"queue.buffering.max.kbytes", QUEUE_KBYTES, NULL},
 	{"topic.metadata.propagation.max.ms", "10000", NULL},
+	{"compression.codec", TK_DEFAULT_CODEC, "compression.type"},
 };
 
 /* A record's opaque pointer has its number within the transaction, and the slab of its headers. */
@@ -253,14 +255,6 @@ tk_describe_key(char *text, size_t size, const char *key, size_t len)
 		snprintf(text + 4 + i, size - 4 - i, "...");
 }
 
-/* Event Hubs answers a codec that it lacks as an old broker answers a new format of records. */
-static bool
-is_codec_refused(const TkProducer *p, int code)
-{
-	return (code == RD_KAFKA_RESP_ERR_UNSUPPORTED_FOR_MESSAGE_FORMAT ||
-			code == RD_KAFKA_RESP_ERR_UNSUPPORTED_COMPRESSION_TYPE) && tk_producer_compresses(p);
-}
-
 static void
 describe_failure(TkProducer *p, int code, const char *topic, int32_t partition, const char *key, size_t key_len,
 				 size_t value_len, bool dated)
@@ -275,7 +269,8 @@ describe_failure(TkProducer *p, int code, const char *topic, int32_t partition, 
 			 dated ? "; the record's own timestamp is beyond the topic's message.timestamp.* limits" :
 			 code == RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP ?
 			 "; compare the clocks of this server and the broker, and see the topic's message.timestamp.* settings" :
-			 is_codec_refused(p, code) ? "; set another compression.type: Event Hubs takes only gzip or none" :
+			 tk_is_codec_refused(code) && p->compresses ?
+			 "; set another compression.type: Event Hubs takes only gzip or none" :
 			 tk_cause(code) != TK_CAUSE_OVERSIZE ? "" :
 			 "; the topic's max.message.bytes must hold a record and a batch (batch.size)");
 }
@@ -668,16 +663,6 @@ tk_producer_batch_size(const TkProducer *p)
 	return p->batch_bytes;
 }
 
-bool
-tk_producer_compresses(const TkProducer *p)
-{
-	char		value[32];
-	size_t		size = sizeof(value);
-
-	return rd_kafka_conf_get(rd_kafka_conf(p->client.rk), "compression.codec", value, &size) == RD_KAFKA_CONF_OK &&
-		strcmp(value, "none") != 0;
-}
-
 TkProducer *
 tk_producer_create(const TkKafkaConf *user, const char *transactional_id, int transaction_timeout_ms,
 				   TkKafkaError *error)
@@ -734,6 +719,7 @@ tk_producer_create(const TkKafkaConf *user, const char *transactional_id, int tr
 	keep_batch_memory();
 	p->nap = tk_nap_create(p->client.rk);
 	p->queue_bytes = queue_bytes(p);
+	p->compresses = tk_conf_compresses(user);
 	p->batch_bytes = conf_size(p, "batch.size");
 	p->batch_records = conf_size(p, "batch.num.messages");
 	p->awaited_in_vain = -1;
@@ -2068,7 +2054,7 @@ tk_topic_config(TkProducer *p, const char *name, const char *entry, const TkKafk
 }
 
 TkKafkaStatus
-tk_topic_limits(TkProducer *p, const char *const *topics, int n, const TkKafkaWait *wait, TkTopicLimits * limits,
+tk_topic_limits(TkProducer *p, const char *const *topics, int n, const TkKafkaWait *wait, TkTopicLimits *limits,
 				TkKafkaError *error)
 {
 	TkDeadline	deadline = tk_deadline(wait);

@@ -110,14 +110,10 @@ extern TkKafkaStatus tk_producer_send_batch(TkProducer *p, TkProducerTopic *topi
 extern bool tk_producer_is_ahead(const TkProducer *p);
 extern void tk_producer_await_broker(TkProducer *p);
 
-/*
- * The handle's limits: message.max.bytes, the queue's size in bytes,
- * batch.size.  And whether it compresses records.
- */
+/* The handle's limits: message.max.bytes, the queue's size in bytes, and batch.size */
 extern size_t tk_producer_max_record(const TkProducer *p);
 extern size_t tk_producer_max_queue(const TkProducer *p);
 extern size_t tk_producer_batch_size(const TkProducer *p);
-extern bool tk_producer_compresses(const TkProducer *p);
 
 /* Describes a key for a message, by its first characters in printable form.  The key may be NULL. */
 extern void tk_describe_key(char *text, size_t size, const char *key, size_t len);
@@ -248,14 +244,14 @@ typedef struct TkTopicLimits
 {
 	size_t		max_batch;		/* max.message.bytes; 0 = not known */
 	bool		compacted;		/* every record needs a key */
-}			TkTopicLimits;
+} TkTopicLimits;
 
 /*
  * Asks for the limits of existing topics in one request.  They are 0 if we may
  * not read a topic's configuration.
  */
 extern TkKafkaStatus tk_topic_limits(TkProducer *p, const char *const *topics, int n, const TkKafkaWait *wait,
-									 TkTopicLimits * limits, TkKafkaError *error);
+									 TkTopicLimits *limits, TkKafkaError *error);
 
 /* Copies the value of one configuration entry of an existing topic. */
 extern TkKafkaStatus tk_topic_config(TkProducer *p, const char *topic, const char *entry, const TkKafkaWait *wait,

@@ -81,6 +81,7 @@ typedef struct TkRefusal
 	int64		first;			/* numbers of these records, beginning with 1; 0 = none */
 	int64		last;
 	bool		topic;			/* we may not write to some topic, so check each of them */
+	bool		codec;			/* the brokers lack the default codec, so batches aren't compressed */
 	size_t		oversize;		/* records get no extra TOASTed values that make them as large as this; 0 = no
 								 * limit */
 	int			ntopics;		/* the topics that this check has found; a new one replaces the oldest */

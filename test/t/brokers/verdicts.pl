@@ -58,12 +58,31 @@ sub late_clock
 	return;
 }
 
+# Returns the number of the codec of the first batch that a request has for this topic.
+sub find_codec
+{
+	my ($request, $topic) = @_;
+
+	return $$request =~ /$topic.*?\0{8}.{8}\x02.{4}(..)/s ? unpack('n', $1) & 7 : 0;
+}
+
+# The broker answers with this error to each batch of the topic that is compressed by lz4.
+sub lacking_lz4
+{
+	my ($topic, $error) = @_;
+	my $refuse = failing($produce, $topic, 8, $error);
+
+	return sub { find_codec($_[1], $topic) == 3 ? $refuse->(@_) : undef };
+}
+
 my @denials = map { failing($_, 'vd_acl', 8, 29) } $produce, $add_partitions;
 my $relay = Relay->new(
 	broker(),
 	clock     => \&late_clock,
 	acl       => sub { $denials[0]->(@_) // $denials[1]->(@_) },
 	codec     => failing($produce, 'vd_codec', 8, 43),
+	lz4_43    => lacking_lz4('vd_lz4_43', 43),
+	lz4_76    => lacking_lz4('vd_lz4_76', 76),
 	topic     => lagging('vd_lagging'),
 	partition => lagging('vd_parts'),
 	version   => failing($create_topics,  'vd_version', 0, 35),
@@ -129,7 +148,25 @@ $relay->apply;
 start_anew($node, 'vd');
 arrives('vd_clock', 'a');
 
-# Event Hubs gives this answer to another codec than gzip.
+# The default codec gives way to UNSUPPORTED_FOR_MESSAGE_FORMAT and to UNSUPPORTED_COMPRESSION_TYPE. A resume lets the
+# pipeline try it again.
+foreach my $error (43, 76)
+{
+	my @values = map { $_ x 1000 } 'a' .. 'c';
+
+	create_topic("vd_lz4_$error");
+	query($node, q(CALL kafka.pause('vd')));
+	$relay->apply("lz4_$error");
+	$log = -s $node->logfile;
+	send_to("vd_lz4_$error", $_) foreach @values;
+	query($node, q(CALL kafka.resume('vd')));
+	arrives("vd_lz4_$error", @values);
+	is(logged($node, qr/restarts: the brokers refuse lz4/, $log), 1, "lz4 is the default, and gives way to error $error");
+	is(logged($node, qr/ERROR: /, $log), 0, '... without a failure');
+}
+$relay->apply;
+
+# Event Hubs gives this answer to another codec than gzip. A codec that the user has chosen doesn't give way.
 create_topic('vd_codec');
 query($node, q(ALTER SERVER kafka OPTIONS (ADD "compression.type" 'lz4')));
 settle($node, 'vd');

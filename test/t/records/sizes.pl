@@ -320,7 +320,7 @@ my $address = $locked->address;
 is_deeply([ values_of('id', consume('silent.public.docs', broker => $address)) ], [1], 'without DescribeConfigs the pipeline runs');
 ok(logged($node, qr/pipeline "silent" may not ask for the max\.message\.bytes of topic "silent\.[a-z._]+".*\n.*\n.*ACL DescribeConfigs/, $log), '… with a message');
 is_deeply([ values_of('limit_name', consume('silent.dead_letter', broker => $address)) ], ['message.max.bytes'], '… the client\'s limit is known');
-query($node, q(INSERT INTO docs VALUES (3, repeat('x', 60000))));
+query($node, q(INSERT INTO docs SELECT 3, string_agg(md5(g::text), '') FROM generate_series(1, 1875) g));    # lz4 saves nothing
 all_sent($node, 'silent');
 my $refused = value((consume('silent.dead_letter', broker => $address))[1]);
 is_deeply([ @$refused{qw(error key table)} ], [ 'record refused by Kafka', '{"id":3}', 'docs' ], '… the topic\'s is found out by the broker\'s refusal');
