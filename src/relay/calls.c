@@ -201,13 +201,14 @@ require_version(bool has_version, const char *version, const char *option)
 static const char *
 take_store(TkRelay *relay, const char *given)
 {
-	TkTextRows	parts = tk_relay_query("SELECT $1::jsonb - 'store', CASE s WHEN 'null' THEN 'true' ELSE s END, "
-									   "jsonb_typeof(s) NOT IN ('boolean', 'null') AND (jsonb_typeof(s) <> 'string' "
+	TkTextRows	parts = tk_relay_query("SELECT $1::jsonb - 'store', s, "
+									   "jsonb_typeof(s) <> 'boolean' AND (jsonb_typeof(s) <> 'string' "
 									   "OR s #>> '{}' ~ '^(?!auto$)[[:alnum:]_|, ]*$'), s #>> '{}', "
 									   "s #>> '{}' ~* '^auto($|[|])' AND s #>> '{}' !~ '^auto' "
 									   "FROM jsonb_extract_path($1::jsonb, 'store') s", TK_ARGS(given));
 
-	relay->store = tk_text_at(parts, 0, 1);
+	if (tk_text_at(parts, 0, 1) != NULL)
+		relay->store = tk_text_at(parts, 0, 1);
 	if (tk_bool_at(parts, 0, 2) || tk_bool_at(parts, 0, 4))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
@@ -233,7 +234,7 @@ take_handover(TkRelay *relay, const char *given)
 {
 	TkTextRows	parts = tk_relay_query("SELECT o - 'confirm' - 'adopt', o -> 'confirm' = '\"kafka\"', o -> 'adopt', "
 									   "CASE WHEN o ->> 'confirm' NOT IN ('disk', 'kafka') THEN 'confirm' "
-									   "WHEN jsonb_typeof(o -> 'adopt') NOT IN ('boolean', 'null') THEN 'adopt' END "
+									   "WHEN jsonb_typeof(o -> 'adopt') <> 'boolean' THEN 'adopt' END "
 									   "FROM CAST($1 AS jsonb) o", TK_ARGS(given));
 
 	if (tk_text_at(parts, 0, 3) != NULL)
@@ -243,7 +244,7 @@ take_handover(TkRelay *relay, const char *given)
 				 errhint("Write \"confirm\": \"kafka\" or \"disk\", and \"adopt\": true or false.")));
 	if (tk_text_at(parts, 0, 1) != NULL)
 		relay->confirms_kafka = tk_bool_at(parts, 0, 1);
-	if (relay->id == NULL)
+	if (relay->id == NULL && tk_text_at(parts, 0, 2) != NULL)
 		relay->adopts = tk_bool_at(parts, 0, 2);
 	if (relay->confirms_kafka || relay->adopts)
 		require_version(relay->keeps_notes, "1.6", relay->adopts ? "adopt" : "confirm");
@@ -268,6 +269,17 @@ take_login(TkRelay *relay, const char *given)
 	return tk_text_at(parts, 0, 0);
 }
 
+/* Sets the options that only the relay knows, and returns the other options.  A null stands for the default. */
+static const char *
+take_own_options(TkRelay *relay, const char *given)
+{
+	TkTextRows	filled = tk_relay_query("SELECT $1::jsonb || coalesce(jsonb_object_agg(key, value), '{}') "
+										"FROM jsonb_each($2::jsonb) WHERE $1::jsonb -> key = 'null'",
+										TK_ARGS(given, TK_RELAY_OWN_DEFAULTS));
+
+	return take_login(relay, take_handover(relay, take_store(relay, tk_text_at(filled, 0, 0))));
+}
+
 /* A null gives an option its default. */
 static void
 change_options(TkRelay *relay, FunctionCallInfo fcinfo, int argument)
@@ -276,7 +288,7 @@ change_options(TkRelay *relay, FunctionCallInfo fcinfo, int argument)
 	DatumGetCString(DirectFunctionCall1(jsonb_out, PG_GETARG_DATUM(argument)));
 
 	if (given[0] == '{')
-		given = take_login(relay, take_handover(relay, take_store(relay, given)));
+		given = take_own_options(relay, given);
 	if (given[0] != '{' || tk_relay_query("SELECT FROM jsonb_each($1::jsonb) WHERE NOT $2::jsonb ? key "
 										  "OR jsonb_typeof(value) NOT IN ('boolean', 'null')",
 										  TK_ARGS(given, TK_RELAY_DEFAULT_OPTIONS)).nrows > 0)
@@ -388,7 +400,7 @@ is_repeated_call(const TkRelay *relay)
 		existing->login == relay->login &&
 		tk_relay_query("SELECT FROM kafka.relay r WHERE to_jsonb(r) -> 'unfinished' = 'true' "
 					   "AND (name, include, exclude) IS NOT DISTINCT FROM ($1, $2, $3) "
-					   "AND coalesce(to_jsonb(r) -> 'store', 'true') = coalesce($4::jsonb, 'true')",
+					   "AND store = $4::jsonb",
 					   TK_ARGS(relay->name, relay->include, relay->exclude, relay->store)).nrows > 0;
 }
 
@@ -482,6 +494,7 @@ tk_create_relay(PG_FUNCTION_ARGS)
 	MemoryContext context = CurrentMemoryContext;
 	TkRelay    *relay = make_named_relay(name);
 
+	(void) take_own_options(relay, TK_RELAY_OWN_DEFAULTS);
 	relay->conninfo = get_text(fcinfo, 1);
 	relay->include = get_text(fcinfo, PG_NARGS() - 2);
 	change_patterns(relay, NULL, get_text(fcinfo, PG_NARGS() - 1));

@@ -11,6 +11,8 @@
 
 #include "relay/conninfo.h"
 
+/* The defaults of a relay's options: of those that only the relay knows, and of those that its source knows too */
+#define TK_RELAY_OWN_DEFAULTS "{\"store\": \"auto\", \"confirm\": \"kafka\", \"adopt\": true}"
 #define TK_RELAY_DEFAULT_OPTIONS "{\"event_triggers\": true, \"set_replica_identity\": false}"
 
 /* The options are always in the form in which jsonb prints them. */
@@ -50,7 +52,7 @@ typedef enum TkRelayLock
 /* Returns NULL if the database has no relay.  Needs a transaction. */
 extern TkRelay *tk_load_relay(void);
 
-/* Returns a relay that isn't stored, with the defaults. */
+/* Returns a relay that isn't stored, with TK_RELAY_DEFAULT_OPTIONS. */
 extern TkRelay *tk_make_relay(const char *name);
 
 /* Raises an error unless the database has a relay of this name. */

@@ -16,13 +16,14 @@ use TransactionalKafka;
 
 our @EXPORT = qw(new_source new_hosted_source new_relay address_of create_relay catch_up relay_becomes has_copies
   list_leftovers list_changes fold_topic try_sql open_session run_hint stop_applying migrate_unreported prepare_source
-  run_script_hint stores_rows store_argument repeat_unstored count_scanned lose_relay await_files await_notes);
+  run_script_hint stores_rows store_argument repeat_unstored count_scanned lose_relay await_files await_notes
+  create_storing_relay);
 
 my $json = JSON::XS->new->canonical->allow_nonref;
 
-# With TK_STORE=off a relay stores no rows, unless the test gives it options.
+# A test of the copies lets its relay store all tables, or with TK_STORE=off none.
 sub stores_rows { return ($ENV{TK_STORE} // '') ne 'off'; }
-sub store_argument { return stores_rows() ? '' : q(, options => '{"store": false}'); }
+sub store_argument { return sprintf q(, options => '{"store": %s}'), stores_rows() ? 'true' : 'false'; }
 
 # Runs another file of the test's folder in that mode. Its topics have the same names, so it gets another broker.
 sub repeat_unstored
@@ -105,9 +106,15 @@ sub create_relay
 {
 	my ($relay, $name, $source, $arguments) = @_;
 
-	query($relay, "CALL kafka.create_relay('$name', " . quote(address_of($source))
-		. (($arguments // '') =~ /options/ ? '' : store_argument()) . ($arguments ? ", $arguments)" : ')'));
+	query($relay, "CALL kafka.create_relay('$name', " . quote(address_of($source)) . ($arguments ? ", $arguments)" : ')'));
 	return;
+}
+
+sub create_storing_relay
+{
+	my ($relay, $name, $source, $arguments) = @_;
+
+	return create_relay($relay, $name, $source, join ', ', $arguments // (), store_argument() =~ s/^, //r);
 }
 
 # Runs the script that kafka.prepare_source_sql() prints for these arguments, as the role "admin".

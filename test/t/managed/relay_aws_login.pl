@@ -69,7 +69,8 @@ sub try_creation
 {
 	my ($string, $login) = @_;
 
-	return try_sql($relay, "CALL kafka.create_relay('iam', '$string', options => '{\"login\": $login}')");
+	return try_sql($relay, "CALL kafka.create_relay('iam', '$string',
+		options => '{\"login\": $login, \"store\": true}')");
 }
 
 like(try_creation($address, 'true'), qr/invalid value for option "login"/, 'an unknown login is refused');

@@ -88,7 +88,7 @@ ok($tables, 'a relay that would stop a subscriber of all tables is refused');
 query($source, "$tables ALTER SUBSCRIPTION theirs DISABLE", database => 'subscriber');
 wait_until { query($source, 'SELECT active FROM pg_replication_slots') eq 'f' } 'the subscriber to stop';
 
-create_relay($relay, 'rc', $source, q(include => 'PUBLIC\..*', exclude => 'public\.u'));
+create_storing_relay($relay, 'rc', $source, q(include => 'PUBLIC\..*', exclude => 'public\.u'));
 query($source, 'ALTER SUBSCRIPTION theirs ENABLE', database => 'subscriber');
 query($source, 'INSERT INTO t VALUES (3)');
 ok(wait_until(sub { query($source, 'TABLE t', database => 'subscriber') eq '3' }, 'the row'),
@@ -126,7 +126,7 @@ is(list_leftovers($source), '', 'drop_relay() removes everything at the source')
 is(query($relay, q(SELECT to_regclass('u'), to_regnamespace('kafka_relay_rc'), count(*) FROM pg_subscription)), '||0',
 	'... and at the relay');
 
-create_relay($relay, 'rc', $source);
+create_storing_relay($relay, 'rc', $source);
 $source->append_conf('postgresql.conf', "synchronous_standby_names = '*'");
 $source->reload;
 relay_becomes($relay, qr/^running\|commits at the source can wait/, 'a relay that may be a synchronous standby says so');

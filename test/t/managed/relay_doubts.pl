@@ -53,7 +53,7 @@ INSERT INTO swapped VALUES (1), (2);
 CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, payload jsonb) PARTITION BY RANGE (id);
 CREATE TABLE outbox_0 PARTITION OF outbox FOR VALUES FROM (0) TO (10);
 SQL
-create_relay($relay, 'rd', $source, q(exclude => '.*_new'));
+create_storing_relay($relay, 'rd', $source, q(exclude => '.*_new'));
 create_pipeline($relay, 'rd', options => { include => '.*', follow => 'name', auto_repair => 'all', toast => 'fetch',
 	topic_partitions => 1, tables => { outbox => { route => 'outbox' } } });
 

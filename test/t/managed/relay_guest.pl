@@ -34,7 +34,7 @@ INSERT INTO keyed VALUES (1, 1);
 INSERT INTO indexed VALUES (1, 1);
 INSERT INTO deferred VALUES (1, 1);
 SQL
-query($relay, "CALL kafka.create_relay('rg', " . quote(address_of($source) . ' user=admin') . ')');
+query($relay, "CALL kafka.create_relay('rg', " . quote(address_of($source) . ' user=admin') . store_argument() . ')');
 $demote->();
 create_pipeline($relay, 'rg', options => { include => '.*', topic_partitions => 1 });
 

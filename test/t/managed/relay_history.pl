@@ -43,7 +43,7 @@ sub promote_copy
 }
 
 query($source, 'CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE unsent (id int)');
-create_relay($relay, 'rh', $source, q(include => 'public.t'));
+create_storing_relay($relay, 'rh', $source, q(include => 'public.t'));
 create_pipeline($relay, 'rh', options => { include => '.*', topic_partitions => 1 });
 
 insert_row();

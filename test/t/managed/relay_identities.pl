@@ -9,7 +9,7 @@ use TransactionalKafka;
 
 my $source  = new_source('source');
 my $relay   = new_relay('relay');
-my $options = q(options => '{"set_replica_identity": true}');
+my $options = q(options => '{"set_replica_identity": true, "store": true}');
 my $create  = "CALL kafka.create_relay('ri', " . quote(address_of($source) . ' user=reader');
 my $warnings = q(SELECT "table", kind FROM kafka.warnings WHERE kind <> 'no_key' AND "table"::text <> 'opted');
 
@@ -197,7 +197,7 @@ my $own = 'clicks:d early:d filled:d leaf:d link:d opted:n pairs:f stepwise:d to
 is(list_identities('.*'), $own, 'drop_relay() takes back only the identities that the relay has given');
 query($source, query($relay, q(SELECT kafka.clean_source_sql('ri'))));
 
-create_relay($relay, 'ri', $source);
+create_storing_relay($relay, 'ri', $source);
 is(list_identities('.*'), $own, 'the option is off by default');
 query($relay, "CALL kafka.alter_relay('ri', $options)");
 catch_up($relay);

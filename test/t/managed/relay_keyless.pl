@@ -67,7 +67,7 @@ INSERT INTO twins VALUES (1.0, NULL), (1.00, NULL), (2, NULL), (2, NULL), (3, no
 SQL
 query($source, "ALTER TABLE $_ REPLICA IDENTITY FULL")
   foreach qw(k_plain k_text k_json k_wide k_deferred k_parts k_part k_late twins);
-create_relay($relay, 'rk', $source);
+create_storing_relay($relay, 'rk', $source);
 create_pipeline($relay, 'rk',
 	options => { include => 'public.(twins|pairs|links)', topic_partitions => 1, snapshot => 'none' });
 

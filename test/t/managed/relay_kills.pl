@@ -59,7 +59,7 @@ CREATE TABLE heap AS SELECT 1 AS v;
 CREATE TABLE ledger (id bigserial PRIMARY KEY, account int);
 INSERT INTO accounts SELECT g, 0 FROM generate_series(1, 100) g;
 SQL
-create_relay($relay, 'rk', $source);
+create_storing_relay($relay, 'rk', $source);
 create_pipeline($relay, 'rk', options => { include => '.*', exclude => 'public.heap', auto_repair => 'rows',
 	topic_partitions => 1 });
 query($source, q(SELECT pg_create_logical_replication_slot('oracle', 'test_decoding')));

@@ -26,7 +26,7 @@ sub restart_both
 }
 
 query($source, 'CREATE TABLE orders (id serial PRIMARY KEY)');
-my $said = try_sql($relay, "CALL kafka.create_relay('shop', " . quote(address_of($source)) . ')');
+my $said = try_sql($relay, "CALL kafka.create_relay('shop', " . quote(address_of($source)) . store_argument() . ')');
 like($said, qr/WARNING: +Patroni manages the source/, 'create_relay() recognizes Patroni');
 is(restart_both(), '', 'Patroni drops the slot');
 my $hint = relay_becomes($relay, qr/^slot_lost/, '... and the relay says so');

@@ -10,7 +10,7 @@ my $source  = new_source('source', "log_statement = all\n");
 my $relay   = new_relay('relay');
 my $limited = quote(address_of($source) . ' user=reader');
 my $include = q(include => '(public|shop)\..*');
-my $create  = "CALL kafka.create_relay('rp', $limited, $include)";
+my $create  = "CALL kafka.create_relay('rp', $limited, $include" . store_argument() . ')';
 
 sub try_as { return try_sql($source, "SET SESSION AUTHORIZATION $_[0];\n$_[1]"); }
 sub count_copies { return logged($relay, qr/relay "rp" has copied/); }

@@ -65,7 +65,7 @@ INSERT INTO later.outbox SELECT id, 'rn', 'k', to_jsonb(id) FROM nextval('later.
 SQL
 
 query($relay, 'CREATE EXTENSION citext');
-create_relay($relay, 'rn', $source, q(include => 'nothing'));
+create_storing_relay($relay, 'rn', $source, q(include => 'nothing'));
 create_pipeline($relay, 'rn', options => { include => 'public\..*', auto_repair => 'all', topic_partitions => 1 });
 set_read_rate($relay, 1);
 query($relay, q(CALL kafka.alter_relay('rn', include => '.*')));

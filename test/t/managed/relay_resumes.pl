@@ -10,7 +10,8 @@ use TransactionalKafka;
 
 my $source = new_source('source', "max_prepared_transactions = 1\n");
 my $relay  = new_relay('relay', "transactional_kafka.max_read_rate = 4kB\n");
-my $create = "CALL kafka.create_relay('ru', " . quote(address_of($source)) . ", exclude => '.*_later')";
+my $create = "CALL kafka.create_relay('ru', " . quote(address_of($source)) . store_argument()
+  . ", exclude => '.*_later')";
 my $rows   = 50000;
 
 sub count_read_rows

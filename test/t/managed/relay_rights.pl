@@ -46,7 +46,7 @@ like(try_sql($relay, "CALL kafka.create_relay('rr', " . quote(address_of($source
 	qr/schema "kafka_relay_rr" already exists/, "a relay doesn't take an ordinary role's schema for its own");
 is(try_sql($relay, 'DROP SCHEMA kafka_relay_rr'), '', '... nor removes it');
 
-create_relay($relay, 'rr', $source);
+create_storing_relay($relay, 'rr', $source);
 create_pipeline($relay, 'rr', options => { include => '.*', auto_repair => 'all' });
 cmp_ok(logged($source, qr/code runs as app/), '>', 0, "a copy runs the code of the table's owner as that owner");
 

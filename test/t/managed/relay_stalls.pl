@@ -55,7 +55,7 @@ CREATE TABLE slow (id int PRIMARY KEY);
 CREATE TABLE bulk (id int PRIMARY KEY, filler text);
 CREATE TABLE forms (id int PRIMARY KEY, d date, i interval, f float8, a text[], x xml);
 SQL
-create_relay($relay, 'rs', $source);
+create_storing_relay($relay, 'rs', $source);
 create_pipeline($relay, 'rs', options => { include => 'public.pay', topic_partitions => 1 });
 
 # The lock stands for a long rewrite. The rows that follow don't fit into the buffers of the connection.

@@ -95,7 +95,7 @@ sub list_rows
 query($source, 'CREATE DOMAIN cents AS numeric(10, 2); CREATE TABLE former (id int PRIMARY KEY);
 	CREATE TABLE reported (id int PRIMARY KEY, a text, b text, email text)');
 query($source, name_table("CREATE TABLE T $cases{$_}[0]", $_)) foreach sort keys %cases;
-create_relay($relay, 'ru', $source);
+create_storing_relay($relay, 'ru', $source);
 create_pipeline($relay, 'ru', options => { include => '.*', auto_repair => 'rows', topic_partitions => 1,
 	tables => { reported => $hide, map { $_ => $cases{$_}[1] } keys %cases } });
 

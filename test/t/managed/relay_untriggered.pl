@@ -49,7 +49,8 @@ like(try_sql($relay, "CALL kafka.create_relay('rn', " . quote("$address user=adm
 like(migrate(query($relay, q(SELECT kafka.prepare_source_sql('rn', 'reader')))), qr/HINT: .*"event_triggers": false/,
 	'... and so does the script');
 run_script_hint($relay, $source, try_sql($relay, "$create, $options)"));
-like(try_sql($relay, "$create, $options)"), qr/WARNING: .*UPDATEs and DELETEs fail.*by a snapshot/s,
+like(try_sql($relay, "$create, " . $options =~ s/}/, "store": true}/r . ')'),
+	qr/WARNING: .*UPDATEs and DELETEs fail.*by a snapshot/s,
 	"create_relay() says what the relay can't do");
 relay_becomes($relay, qr/^running\|\|/, '... and the relay is running');
 

@@ -17,7 +17,8 @@ my $relay    = new_relay('relay');
 
 create_database($source, $suite->{database});
 query($source, 'CREATE TABLE bystander (id int PRIMARY KEY); INSERT INTO bystander VALUES (1)', @database);
-query($relay, "CALL kafka.create_relay('suite', " . quote(address_of($source, $suite->{database})) . ')');
+query($relay, "CALL kafka.create_relay('suite', " . quote(address_of($source, $suite->{database}))
+	. store_argument() . ')');
 check_results($source, $suite, sub { $_[0] });
 
 # The tests drop nearly all their tables, so this row shows that the stream has got past them.

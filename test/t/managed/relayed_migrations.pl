@@ -67,7 +67,7 @@ INSERT INTO typed VALUES (1, 'sad', '{sad,glad}', 1.50, ('Ulm', 89073));
 INSERT INTO events VALUES (1, '2026-01-01', 'first');
 INSERT INTO "Odd ""name%" VALUES (1);
 SQL
-create_relay($relay, 'mg', $source);
+create_storing_relay($relay, 'mg', $source);
 has_copies($relay, $source, 'create_relay() returns with the tables copied', $all_but_keyless);
 create_pipeline($pipeline_of{$_}, $_, options => \%options) foreach sort keys %pipeline_of;
 

@@ -41,7 +41,7 @@ CREATE TABLE @ (id int PRIMARY KEY) PARTITION BY LIST (id);
 CREATE TABLE @_0 PARTITION OF @ FOR VALUES IN (0);
 CREATE TABLE @_1 (id int PRIMARY KEY);
 SQL
-create_relay($relay, 'rq', $source);
+create_storing_relay($relay, 'rq', $source);
 create_pipeline($relay, 'rq', options => { include => '\w+\.[a-z]+', topic_partitions => 1,
 	column_rules => [ { pattern => '.*\.email', mask => 'omit' } ] });
 

@@ -27,7 +27,7 @@ ALTER TABLE indexed REPLICA IDENTITY USING INDEX indexed_key;
 CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text)
 	PARTITION BY RANGE (id);
 SQL
-query($relay, "CALL kafka.create_relay('tn', " . quote(address_of($source) . ' user=admin') . ')');
+query($relay, "CALL kafka.create_relay('tn', " . quote(address_of($source) . ' user=admin') . store_argument() . ')');
 $demote->();
 create_pipeline($relay, 'tn', options => {
 	include          => 'public.(alone|lent|halfway|outbox)',

@@ -26,7 +26,7 @@ CREATE TABLE filtered (id int PRIMARY KEY, kind text);
 CREATE TABLE states (id int PRIMARY KEY, state text);
 CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text);
 SQL
-create_relay($relay, 'ty', $source);
+create_storing_relay($relay, 'ty', $source);
 create_pipeline($relay, 'ty', options => {
 	include          => '.*',
 	exclude          => '.*_new',

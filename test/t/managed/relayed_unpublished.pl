@@ -26,7 +26,7 @@ INSERT INTO rekeyed VALUES (1, 1);
 INSERT INTO keyless VALUES (1, 1);
 INSERT INTO unwanted VALUES (1, 1);
 SQL
-query($relay, "CALL kafka.create_relay('up', " . quote(address_of($source)) . ", exclude => 'public.unwanted')");
+create_storing_relay($relay, 'up', $source, q(exclude => 'public.unwanted'));
 create_pipeline($relay, 'up', options => { include => '.*', topic_partitions => 1 });
 
 query($source, 'ALTER TABLE keyless ADD PRIMARY KEY (id)');

@@ -111,7 +111,7 @@ sub read_warning
 sub drop { return migrate('DROP TABLE ' . join ', ', @_); }
 
 migrate('CREATE TABLE users (id int PRIMARY KEY, email text); CREATE TABLE orders (id int PRIMARY KEY, total int)');
-create_relay($node, 'ruled', $source);
+create_storing_relay($node, 'ruled', $source);
 in_both("CREATE USER MAPPING FOR CURRENT_USER SERVER kafka OPTIONS (mask_key '$secret')");
 create_pipeline($node, "ruled_$_", database => $_, options => {
 	include => '.*', exclude => '.*_unsent', follow => 'name', envelope => 'plain', topic_partitions => 1,
