@@ -11,7 +11,7 @@ FROM $BASE AS libraries
 # librdkafka brings libcurl and OpenSSL. The base image has no CAs, without which no hosted Kafka would be trusted.
 RUN apt-get update && \
     apt-get install -y --no-install-recommends ca-certificates kcat libcjson1 librdkafka1 \
-      prometheus-postgres-exporter python3-psycopg python3-yaml tini && \
+      prometheus-postgres-exporter python3-javaproperties python3-psycopg python3-yaml tini && \
     rm -rf /var/lib/apt/lists/*
 
 # Debian 12's librdkafka fails both checks. kcat reports on the library that the server will load.

@@ -3,10 +3,11 @@
   commands    the command line, with the help
   terminal    questions, and results as JSON
   problems    errors, and their form in the log
-  texts       files as people save them: encodings, lines of name=value, connection strings
+  texts       reads files, and decodes their text
   document    a tree of values with their places, from YAML or JSON; ${VARIABLE} and {file: ...}
   jdbc        turns a JDBC URL into libpq's form
   java_client translates the settings of Java's Kafka client
+  properties  reads Kafka's settings from Java's properties or JSON
   connector   turns a connector in YAML into the JSON that the extension translates
   variables   the variables RELAY_*, which become branches of that tree
   settings    what the tree asks for, with the defaults
@@ -24,6 +25,7 @@ The modules above need no server, and test/unit/relay tests them.
   session     the connection to the relay's server, and the memory of what was applied
   places      finds the line of the file that has caused an error of the extension
   volume      the files with the source's password and CA
+  conninfo    the connection string for the source
   cluster     the foreign server and its user mapping
   relay       the relay
   lost_relay  compares the file's source with the relay that a successor replaces

@@ -12,6 +12,7 @@ from contextlib import suppress
 from . import heirs, volume
 from .applied import note_applied
 from .cluster import Cluster
+from .conninfo import lend_access
 from .inputs import read_settings
 from .login import read_login
 from .options import omit
@@ -112,7 +113,7 @@ def apply_settings(session: Session, settings: Settings, permission: Permission)
     relay.check_identity()
     trial = None
     if settings.is_file:
-        with volume.lend_access(settings) as conninfo:
+        with lend_access(settings) as conninfo:
             trial = try_file(session, settings, permission, conninfo)
     volume.write_files(settings.access)
     cluster = Cluster(session, settings)

@@ -11,7 +11,6 @@ import yaml
 
 from .document import Converter, Node, explain_syntax_errors
 from .problems import Problem
-from .texts import decode_latin1
 
 # kafka.from_debezium() refuses a text with such a line. So no text that it has ever translated is now read as YAML.
 YAML_LINE = re.compile(r"^(?<!\\\n)[ \t]*(---|(apiVersion|spec|config):)(\s|\Z)", re.MULTILINE)
@@ -86,13 +85,11 @@ def choose_resource(resources: list[yaml.Node], origin: str, pipeline: str) -> y
 
 def convert_connector(text: str, origin: str, pipeline: str = "") -> str:
     """origin: names the text in errors, such as "shop.yaml". pipeline: chooses among several connectors"""
-    text = decode_latin1(text)
     if text.lstrip().startswith(("{", "[", "/")) or not YAML_LINE.search(text):
         return text
-    text += "\n"
-    with explain_syntax_errors(text, origin):
+    with explain_syntax_errors(origin):
         documents = list(yaml.compose_all(text, yaml.BaseLoader))
 
     # The other parts may have what our tree refuses, such as the keys of managedFields.
     resource = choose_resource(list_resources(documents), origin, pipeline)
-    return convert_tree(Converter(Path(origin), text).convert(find_member(resource, "spec") or resource, origin, 0))
+    return convert_tree(Converter(Path(origin)).convert(find_member(resource, "spec") or resource, origin, 0))

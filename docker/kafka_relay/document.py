@@ -15,7 +15,7 @@ from typing import Any
 import yaml
 
 from .problems import Problem
-from .texts import MAX_SIZE, join_alternatives, read_text
+from .texts import ENCODING_HINT, MAX_SIZE, read_bytes, read_text
 
 MAX_DEPTH = 30
 REFERENCE = re.compile(r"\$\$\{|\$\{([A-Za-z_]\w*)\}|\$\{[A-Za-z_]")
@@ -38,6 +38,11 @@ SYNTAX_HINTS = {
 
 class Hidden(str):
     """Text from a variable or from a secret's file, which a plan doesn't show."""
+
+
+def join_alternatives(pattern: str) -> str:
+    """Removes the line breaks and spaces around the alternatives of a pattern that was written on several lines."""
+    return re.sub(r"(?<=[|(])\s+|(?<=\(\?:)\s+|\s+(?=[|)])", "", pattern)
 
 
 @dataclass
@@ -83,10 +88,7 @@ class Node:
         return None
 
     def read_file(self, name: str, path: Path, limit: int = MAX_SIZE) -> str:
-        try:
-            text = read_text(path, limit)
-        except Problem as problem:
-            raise Problem(f'{self.place}: the file of "{name}" {problem.message}') from None
+        text = read_text(path, f'{self.place}: the file of "{name}"', limit)
         if not text:
             raise Problem(f'{self.place}: the file of "{name}" is empty')
         return Hidden(text)
@@ -168,11 +170,36 @@ def wrap_json(value: object, place: str) -> Node:
     return Node(value, place) if isinstance(value, str) else Node(json.dumps(value), place, is_plain=True)
 
 
+def parse_object(origin: str, source: str | bytes) -> dict[str, Node]:
+    detail = None
+    try:
+        if isinstance(value := json.loads(source), dict):
+            return wrap_json(value, origin).get_members(origin)
+    except json.JSONDecodeError as error:
+        detail = f"Line {error.lineno}, column {error.colno}: {error.msg}."
+    except UnicodeDecodeError as error:
+        raise Problem(f"{origin} can't be decoded as {error.encoding.upper()}", hint=ENCODING_HINT) from None
+    except (ValueError, RecursionError):
+        detail = "A value is too large, or is nested too deeply."
+    raise Problem(f"{origin} is not a JSON object", detail,
+                  r'Write {"name": "value", "other": true}, with \\ for each backslash.')
+
+
+class Loader(yaml.BaseLoader):
+    """YAML allows tabs between braces and brackets, and JSON is often indented so. PyYAML would refuse them."""
+
+    def scan_to_next_token(self) -> None:
+        super().scan_to_next_token()
+        while self.flow_level and self.peek() == "\t":
+            self.forward()
+            super().scan_to_next_token()
+
+
 class Converter:
     """Turns PyYAML's nodes into ours. An alias counts each time that it is used."""
 
-    def __init__(self, path: Path, text: str) -> None:
-        self.path, self.text = path, text
+    def __init__(self, path: Path) -> None:
+        self.path = path
         self.size = 0
 
     def locate(self, node: yaml.Node) -> str:
@@ -196,8 +223,12 @@ class Converter:
             raise Problem(f"{place}: a value has the character U+0000")
         style = node.style if isinstance(node, yaml.ScalarNode) else ""
         is_block = style in (">", "|")
-        lines = self.text[node.start_mark.index:node.end_mark.index].splitlines()[1 if is_block else 0:]
-        is_wrapped = sum(bool(line.strip()) for line in lines) > 1
+        typed = (node.start_mark.buffer or "")[node.start_mark.pointer:node.end_mark.pointer]
+
+        # A secret in a block must not depend on whether the editor ends the file with a line break.
+        if is_block and text and not text.endswith("\n") and not re.match(r".\d?-", typed):
+            text += "\n"
+        is_wrapped = sum(bool(line.strip()) for line in typed.splitlines()[1 if is_block else 0:]) > 1
         return Node(text, place, style is None, self.path.parent, is_block, is_wrapped)
 
     def convert_members(self, mapping: yaml.MappingNode, depth: int) -> dict[str, Node]:
@@ -205,10 +236,13 @@ class Converter:
         merged: dict[str, Node] = {}
         for key_node, value_node in mapping.value:
             place = self.locate(key_node)
-            key, node = self.convert(key_node, place, depth).value, self.convert(value_node, place, depth)
-            # Such a key is a mistyped pair, and may have a secret.
-            if not isinstance(key, str) or re.match(r'[^"]*[=:]', key):
-                raise Problem(f"{place}: the key is not a name", hint='Write "key: value", with a space.')
+            name, node = self.convert(key_node, place, depth), self.convert(value_node, place, depth)
+            key = name.value
+
+            # Without quotes such a key is a mistyped pair, and may have a secret.
+            if not isinstance(key, str) or name.is_plain and re.match(r'[^"]*[=:]', key):
+                raise Problem(f"{place}: the key is not a name",
+                              hint='Write "key: value", with a space. Put a name that has : or = in quotes.')
             if key in members:
                 raise Problem(f'{place}: the key "{key}" is given twice', f"The first is at {members[key].place}.")
             if key == "<<":
@@ -229,39 +263,25 @@ def describe_syntax_error(error: yaml.MarkedYAMLError, name: str) -> Problem:
     return Problem(f"{place}: " + re.sub(r""",? (but (found|got) )?['"].*""", "", found), hint=hint)
 
 
-def is_json(text: str) -> bool:
-    try:
-        json.loads(text)
-    except ValueError:
-        return False
-    return True
-
-
 @contextmanager
-def explain_syntax_errors(text: str, name: str) -> Iterator[None]:
+def explain_syntax_errors(name: str) -> Iterator[None]:
     try:
         yield
     except yaml.MarkedYAMLError as error:
         raise describe_syntax_error(error, name) from None
     except yaml.reader.ReaderError as error:
-        line = text.count("\n", 0, error.position) + 1
-        raise Problem(f"{name}, line {line}: a character is not allowed", hint="Save the file in UTF-8.") from None
+        if error.encoding == "unicode":
+            raise Problem(f"{name}: YAML forbids character {error.position + 1}", hint=ENCODING_HINT) from None
+        raise Problem(f"{name} can't be decoded as {error.encoding.upper()} at byte {error.position + 1}",
+                      hint=ENCODING_HINT) from None
     except RecursionError:
         raise Problem(f"{name}: the values are nested too deeply") from None
 
 
-def parse_document(text: str, path: Path) -> Node:
-    with explain_syntax_errors(text, path.name):
-        # JSON may be indented with tabs, and has none in its strings.
-        root = yaml.compose(text.replace("\t", " ") if is_json(text) else text, yaml.BaseLoader)
+def read_document(path: Path) -> Node:
+    data = read_bytes(path, "the file that RELAY_CONFIG_FILE names")
+    with explain_syntax_errors(path.name):
+        root = yaml.compose(data, Loader)
     if not isinstance(root, yaml.MappingNode):
         raise Problem(f"{path.name} has no keys", hint='Begin the file with a line such as "name: shop".')
-    return Converter(path, text).convert(root, path.name, 0)
-
-
-def read_document(path: Path) -> Node:
-    try:
-        text = read_text(path)
-    except Problem as problem:
-        raise Problem(f"the file that RELAY_CONFIG_FILE names {problem.message}") from None
-    return parse_document(text + "\n", path)
+    return Converter(path).convert(root, path.name, 0)

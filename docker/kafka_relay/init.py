@@ -6,13 +6,14 @@ from argparse import Namespace
 from contextlib import suppress
 from pathlib import Path
 
+import javaproperties
 from psycopg.conninfo import make_conninfo
 
 from .connector import convert_connector
 from .draft import Draft
 from .inventory import PASSWORD_VARIABLE, Source, inspect_source
 from .problems import BadUsage, Problem, say
-from .texts import read_text, split_properties
+from .texts import read_text
 
 MAX_NAME = 40
 
@@ -32,23 +33,15 @@ def choose_name(given: str | None, source: Source) -> str:
     return name
 
 
-def read_connector_file(path: Path, pipeline: str) -> str:
-    try:
-        text = read_text(path)
-    except Problem as problem:
-        raise Problem(f"the connector's file {problem.message}") from None
-    return convert_connector(text, path.name, pipeline)
-
-
 def find_connector_login(connector: str) -> dict[str, str]:
     """Returns libpq's parameters for the database of a connector, which is JSON or properties by now."""
     objects: list[dict[str, object]] = []
-    try:
-        json.loads(connector, object_hook=objects.append)
-    except (ValueError, RecursionError):
-        with suppress(Problem):
-            objects = [{name.removeprefix("debezium.source."): value
-                        for _, name, value in split_properties(connector, "the connector", is_java=True)}]
+    with suppress(ValueError, RecursionError):
+        if connector.lstrip().startswith(("{", "[")):
+            json.loads(connector, object_hook=objects.append)
+        else:
+            objects = [{name.removeprefix("debezium.source."): value.strip()
+                        for name, value in javaproperties.loads(connector).items()}]
     logins = [{ours: str(each[f"database.{theirs}"]) for theirs, ours in CONNECTOR_LOGIN.items()
                if each.get(f"database.{theirs}")} for each in objects if "database.hostname" in each]
     login = logins[0] if len(logins) == 1 else {}
@@ -70,7 +63,8 @@ def print_first_file(arguments: Namespace) -> None:
 
     # A relative path would depend on where the user saves the output.
     path = Path(arguments.connector).absolute() if arguments.connector else None
-    connector = read_connector_file(path, arguments.name or "") if path else ""
+    connector = convert_connector(read_text(path, "the connector's file"), path.name,
+                                  arguments.name or "") if path else ""
     url = arguments.url or make_conninfo(**find_connector_login(connector))
     source = inspect_source(url, os.environ.get(PASSWORD_VARIABLE, ""), arguments.include or ".*")
     draft = Draft(source, choose_name(arguments.name, source), arguments.include, arguments.brokers,

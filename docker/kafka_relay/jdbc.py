@@ -7,7 +7,8 @@ import re
 from urllib.parse import parse_qsl, quote, urlencode
 
 from .problems import Problem, format_message, log
-from .texts import JDBC_PREFIX
+
+JDBC_PREFIX = "jdbc:(?:aws-wrapper:)?"
 
 NAMES = {"ApplicationName": "application_name", "connectTimeout": "connect_timeout", "gssEncMode": "gssencmode",
          "targetServerType": "target_session_attrs", "channelBinding": "channel_binding", "requireAuth": "require_auth",
@@ -28,7 +29,7 @@ TUNING = re.compile(r"""
   | logServerErrorDetail | logUnclosedConnections | maxResultBuffer | (maxSend|send|receive)BufferSize
   | preferQueryMode | preparedStatementCache(Queries|SizeMiB) | prepareThreshold | protocolVersion | readOnlyMode
   | quoteReturningIdentifiers | reWriteBatchedInserts(Size)? | tcpKeepAlive | tcpNoDelay | unknownLength
-  | (cancelSignal|gssResponse|login|query|socket|sslResponse)Timeout | xmlFactoryFactory
+  | scramMaxIterations | (cancelSignal|gssResponse|login|query|socket|sslResponse)Timeout | xmlFactoryFactory
   # of AWS's wrapper
   | wrapperDialect | wrapperLoggerLevel | failoverTimeoutMs | failureDetection(Time|Interval|Count)
   # of other drivers, which PostgreSQL's ignores too
@@ -36,7 +37,7 @@ TUNING = re.compile(r"""
 
 # These parameters are passed over only with such a value. AWS's other plugins log in.
 HARMLESS_VALUES = {
-    "readOnly": "false", "loadBalanceHosts": "false",
+    "readOnly": "false", "loadBalanceHosts": "false", "gsslib": "auto|gssapi",
     "wrapperPlugins": r"((failover2?|efm2?|auroraConnectionTracker|initialConnection|auroraStaleDns)(,|$))*",
 }
 
@@ -84,6 +85,9 @@ def convert_jdbc_url(url: str, place: str, has_ca: bool) -> str:
     if not prefix:
         return url
     address, _, query = url[prefix.end():].partition("?")
+
+    # Java reads + in the database's name as a space, and libpq would keep it.
+    address = re.sub(r"(?<=/)[^/@]*$", lambda name: name[0].replace("+", "%20"), address)
     given = dict(parse_qsl(query, keep_blank_values=True))
     passed = [name for name, value in given.items() if is_harmless(name, value)]
     parameters = {NAMES.get(name, name): VALUES.get(name, {}).get(value, value)

@@ -5,13 +5,13 @@ and a table that they drop leaves the publications at once.
 """
 from dataclasses import replace
 
+from .document import join_alternatives
 from .guards import object_to_exclude, object_to_removal
 from .options import Options
 from .patterns import list_matching
 from .permission import Objection
 from .session import Session
 from .settings import Relay
-from .texts import join_alternatives
 
 PATTERNS = "include", "exclude"
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from . import volume
 from .capacity import format_defaults
+from .conninfo import lend_access
 from .guards import State, Table
 from .heirs import list_awaited, object_to_lacking
 from .inputs import read_settings
@@ -270,7 +271,7 @@ def make_plan(arguments: Namespace) -> tuple[Plan, list[Problem]]:
     settings = read_settings()
     with ExitStack() as stack, show_progress("planning"):
         session = open_session(stack, arguments.of_server)
-        plan = Plan(session, settings, stack.enter_context(volume.lend_access(settings)))
+        plan = Plan(session, settings, stack.enter_context(lend_access(settings)))
         plan.run()
         refusals = plan.judge(arguments.allow)
     return plan, plan.trial.problems + refusals

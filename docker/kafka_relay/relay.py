@@ -1,9 +1,9 @@
 """Makes the relay agree with the settings for the source."""
 from dataclasses import replace
 
-from psycopg import ProgrammingError
 from psycopg.conninfo import conninfo_to_dict
 
+from .conninfo import build_conninfo
 from .guards import object_to_exclude, object_to_removal
 from .lost_relay import LostRelay
 from .options import Options, drop_nulls, find_changes, list_differing_defaults, make_digest, make_resets, omit, show
@@ -11,8 +11,7 @@ from .permission import Objection
 from .problems import Problem, format_message, log, refuse_key
 from .session import Session, SqlProblem
 from .settings import FILE_RELAY_DEFAULTS, SOURCE_KEYS, Relay, Settings
-from .texts import add_parameter
-from .volume import CERTIFICATES, PASSFILE, has_access
+from .volume import has_access
 
 # What the extension does without these options
 UNSET: Options = {"event_triggers": True, "set_replica_identity": False, "store": True, "confirm": "disk",
@@ -66,11 +65,7 @@ def check_options(session: Session, relay: Relay) -> list[Problem]:
 
 
 def digest_address(conninfo: str | None) -> str | None:
-    """Returns None for a missing or invalid string, whose error is the extension's to report."""
-    try:
-        return make_digest(omit(conninfo_to_dict(conninfo), ["password", "sslpassword"])) if conninfo else None
-    except ProgrammingError:
-        return None
+    return make_digest(omit(conninfo_to_dict(conninfo), ["password", "sslpassword"])) if conninfo else None
 
 
 def name_database(conninfo: str) -> Options:
@@ -83,13 +78,7 @@ def name_database(conninfo: str) -> Options:
 class RelayStep:
     def __init__(self, session: Session, settings: Settings) -> None:
         self.session, self.settings, self.wanted = session, settings, settings.relay
-        self.conninfo = settings.url
-        if settings.access.password:
-            self.conninfo = add_parameter(self.conninfo, "passfile", PASSFILE)
-
-        # A file may get its CA after the server's start, which is too late for PGSSLROOTCERT.
-        if settings.is_file and settings.access.ca and "sslrootcert" not in settings.url:
-            self.conninfo = add_parameter(self.conninfo, "sslrootcert", CERTIFICATES)
+        self.conninfo = build_conninfo(settings)
         self.row: Options
         self.row, self.present_conninfo = next(iter(session.run(READ_RELAY)), ({}, None))
         self.present = UNSET | self.row.get("options", {}) | self.row
@@ -99,7 +88,9 @@ class RelayStep:
         self.address, self.present_address = digest_address(self.conninfo), digest_address(self.present_conninfo)
         self.keeps_address = (settings.is_file and self.present_address not in (None, self.address)
                               and self.address is not None and self.address == self.memory.get("address"))
-        if self.keeps_address:
+
+        # The same parameters in another spelling are no change.
+        if self.keeps_address or conninfo_to_dict(self.conninfo) == conninfo_to_dict(self.present_conninfo or ""):
             self.conninfo = self.present_conninfo
 
         # Only create_relay() takes "adopt".

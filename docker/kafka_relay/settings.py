@@ -6,15 +6,16 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
+from urllib.parse import quote
 
 from . import variables
 from .connector import convert_tree
 from .document import Node, put, read_document
 from .java_client import Translator
-from .jdbc import convert_jdbc_url
+from .jdbc import JDBC_PREFIX, convert_jdbc_url
 from .options import Options, drop_nulls, qualify_tables
 from .problems import Problem, Problems, list_likely, raise_all, refuse_key
-from .texts import quote_in_conninfo
+from .properties import parse_properties
 
 TOP_KEYS = "name", "source", "kafka", "metrics", "pipelines", "allow"
 SOURCE_KEYS = "url", "password", "ca", "include", "exclude"
@@ -120,6 +121,17 @@ def read_ca(node: Node | None) -> str:
     return text
 
 
+def quote_in_conninfo(before: str, value: str) -> str:
+    """Quotes a variable's value that follows this text in "url", if a user or a password stands there."""
+    if re.match(f"({JDBC_PREFIX})?postgres(ql)?://", before):
+        is_login = re.fullmatch(r"[a-z:-]+://[^/@]*:|.*[?&](user|password)=", before)
+        return quote(value, safe="") if is_login else value
+    escaped = re.sub(r"['\\]", r"\\\g<0>", value)
+    if re.search(r"\b(user|password)\s*=\s*'$", before):
+        return escaped
+    return f"'{escaped}'" if re.search(r"\b(user|password)\s*=\s*$", before) else value
+
+
 def read_property(name: str, node: Node) -> Property:
     if node.is_blank():
         raise Problem(f'{node.place}: "{name}" has no value', hint="Write null to remove it.")
@@ -164,6 +176,10 @@ def read_version(node: Node | None) -> str:
     if node is None or node.is_null():
         return ""
     version = node.to_text("debezium_version")
+
+    # Helm writes the number 3.0 as 3.
+    if version.isdecimal():
+        version += ".0"
     if not re.fullmatch(r"[1-9][0-9]?\.[0-9]{1,2}(\.[0-9]{1,2}(\.[^+]+)?)?(\+new-keys)?", version):
         raise Problem(f'{node.place}: "debezium_version" must be a version such as 1.9 or 2.7.4.Final',
                       hint="The field source.version of the connector's records has it.")
@@ -195,7 +211,7 @@ def read_codes(node: Node | None) -> list[str] | None:
 class Inputs:
     """The file's tree with the variables in it. A command reads only the parts that it needs."""
 
-    def __init__(self, values: dict[str, str] | None = None, names: tuple[str, ...] = variables.NAMES) -> None:
+    def __init__(self, values: dict[str, bytes] | None = None, names: tuple[str, ...] = variables.NAMES) -> None:
         """values: the variables as they were read earlier"""
         path = find_config_file()
         self.is_file = path is not None
@@ -256,11 +272,11 @@ class Inputs:
         if isinstance(section.value, str) and not section.is_null():
             # Each value is expanded by itself, so that a secret can't add a line.
             section.value = {name: Node(node.value, section.place, folder=section.folder)
-                             for name, node in variables.parse_properties(section.place, section.value).items()}
+                             for name, node in parse_properties(section.place, section.value).items()}
         members = section.get_members("kafka")
         if (file := members.pop("file", None)) and section.folder:
             path = section.folder / file.to_text("file")
-            for name, node in variables.parse_properties(path.name, file.read_file("kafka", path)).items():
+            for name, node in parse_properties(path.name, file.read_file("kafka", path)).items():
                 put(members, name, locate_beside(path, node) if name.endswith(".location") else node)
         for name, node in variables.list_kafka_nodes(self.values):
             put(members, name, node)

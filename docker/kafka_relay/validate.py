@@ -11,11 +11,9 @@ from dataclasses import replace
 from importlib.resources import files
 from pathlib import Path
 
-from psycopg import ProgrammingError
-from psycopg.conninfo import conninfo_to_dict
-
 from .cluster import INVALID_OPTION_NAME, Cluster
 from .connector import convert_connector
+from .conninfo import parse_url
 from .document import REFERENCE, Node
 from .inputs import read_inputs
 from .java_client import needs_translation
@@ -26,7 +24,7 @@ from .relay import check_options
 from .scratch import open_scratch_session
 from .session import Session, SqlProblem
 from .settings import Inputs, Pipeline, Settings, find_config_file
-from .texts import read_text
+from .texts import read_bytes
 
 OFFLINE = ("-c", "wal_level=logical", "-c", "shared_preload_libraries=transactional_kafka",
            "-c", "transactional_kafka.mode=development")
@@ -122,13 +120,10 @@ def make_stand_in(node: Node, value: str | None) -> Node:
 
 
 def check_url(settings: Settings) -> Iterator[Problem]:
-    """libpq's message may quote a password."""
     try:
-        conninfo_to_dict(settings.url)
-    except ProgrammingError:
-        place = settings.relay.node.get_members("source")["url"].place
-        yield Problem(f'{place}: "url" is malformed, or has a parameter that libpq doesn\'t know',
-                      hint="Write it as in postgresql://relay@db.example/shop?sslmode=verify-full.")
+        parse_url(settings)
+    except Problem as problem:
+        yield problem
 
 
 def check_unread_names(session: Session, settings: Settings) -> Iterator[Problem]:
@@ -232,10 +227,7 @@ def check_settings(session: Session, settings: Settings, partial: set[str]) -> l
 
 def choose_file(given: str | None) -> Path:
     if given:
-        try:
-            read_text(Path(given))
-        except Problem as problem:
-            raise Problem(f"{given} {problem.message}") from None
+        read_bytes(Path(given), given)
         os.environ["RELAY_CONFIG_FILE"] = given
     if not (path := find_config_file()):
         raise BadUsage("name a file, or set RELAY_CONFIG_FILE.")

@@ -1,14 +1,13 @@
 """The variables RELAY_*, which become branches of the same tree as a file's settings."""
-import json
 import os
 import re
 from collections.abc import Collection, Iterator
 from pathlib import Path
 
-from .document import Node, put, wrap_json
-from .java_client import needs_translation
+from .document import Node, parse_object
 from .problems import BadUsage, Problem, say
-from .texts import MAX_SIZE, read_text, split_properties
+from .properties import parse_properties
+from .texts import MAX_SIZE, decode_text, read_bytes
 
 REQUIRED = "RELAY_SOURCE", "RELAY_BROKERS", "RELAY_INCLUDE"
 OF_SOURCE = {"RELAY_SOURCE": "url", "RELAY_SOURCE_PASSWORD": "password", "RELAY_SOURCE_CA": "ca",
@@ -40,20 +39,26 @@ def find_file(name: str) -> Path | None:
     return Path(path) if path else None
 
 
-def read_variable(name: str) -> str:
-    value, path = os.environ.get(name, "").rstrip("\r"), find_file(name)
-    if path and value:
+def name_origin(name: str) -> str:
+    return f"{name}_FILE ({path})" if (path := find_file(name)) else name
+
+
+def read_variable(name: str) -> bytes:
+    value, path = os.fsencode(os.environ.get(name, "")), find_file(name)
+    if path and value.strip():
         raise BadUsage(f"both {name} and {name}_FILE are set. Set only one of them.")
-    try:
-        value = read_text(path, MAX_CA_SIZE if name == "RELAY_SOURCE_CA" else MAX_SIZE) if path else value
-    except Problem as problem:
-        raise BadUsage(f"the file that {name}_FILE names {problem.message}.") from None
-    if value and name in FORMS and not re.fullmatch(FORMS[name][0], value):
+    if path:
+        try:
+            value = read_bytes(path, f"the file that {name}_FILE names",
+                               MAX_CA_SIZE if name == "RELAY_SOURCE_CA" else MAX_SIZE)
+        except Problem as problem:
+            raise BadUsage(f"{problem.message}.") from None
+    if name in FORMS and (text := decode_text(value, name_origin(name))) and not re.fullmatch(FORMS[name][0], text):
         raise BadUsage(f"{name} {FORMS[name][1]}")
-    return value
+    return value if value.strip(b"\r\n") else b""
 
 
-def read_variables(names: Collection[str] = NAMES, referenced: Collection[str] = ()) -> dict[str, str]:
+def read_variables(names: Collection[str] = NAMES, referenced: Collection[str] = ()) -> dict[str, bytes]:
     """Returns the variables that are set. One that the file refers to is no setting of its own."""
     return {name: value for name in names
             if name not in referenced and f"{name}_FILE" not in referenced and (value := read_variable(name))}
@@ -73,49 +78,15 @@ def warn_of_unknown_variables(referenced: Collection[str]) -> None:
             say(f"WARNING: {name} is ignored. The variables are: RELAY_CONFIG_FILE {' '.join(NAMES)}")
 
 
-def parse_object(name: str, text: str) -> dict[str, Node]:
-    def lower_constant(match: re.Match[str]) -> str:
-        return match[0] if match[0].startswith('"') else match[0].lower()
-
-    detail = None
-    try:
-        value = json.loads(re.sub(r'"(?:[^"\\]|\\.)*"|True|False', lower_constant, text))
-        if isinstance(value, dict):
-            return wrap_json(value, name).get_members(name)
-    except json.JSONDecodeError as error:
-        detail = f"Line {error.lineno}, column {error.colno}: {error.msg}."
-    except (ValueError, RecursionError):
-        detail = "A value is too large, or is nested too deeply."
-    raise Problem(f"{name} is not a JSON object", detail,
-                  r'Write {"name": "value", "other": "value"}, with \\ for each backslash.')
-
-
-def is_for_java(text: str) -> bool:
-    """Do Java's escapes count in these lines? They never do in lines that work without a translation."""
-    names = re.findall(r"^(?<!\\\n)[ \t]*([\w.-]+)[ \t]*[=:]", text, re.MULTILINE)
-    has_escaped_port = re.search(r"^bootstrap\.servers=[^:\n]*\\:", text, re.MULTILINE)
-    return any(map(needs_translation, names)) or bool(has_escaped_port)
-
-
-def parse_properties(origin: str, text: str) -> dict[str, Node]:
-    """Parses Kafka's settings, which are a JSON object or lines of name=value."""
-    if text.lstrip().startswith(("{", "[")):
-        return parse_object(origin, text)
-    properties: dict[str, Node] = {}
-    for place, name, value in split_properties(text, origin, is_for_java(text)):
-        put(properties, name, Node(value, place))
-    return properties
-
-
-def list_nodes(values: dict[str, str], keys: dict[str, str]) -> Iterator[tuple[str, Node]]:
+def list_nodes(values: dict[str, bytes], keys: dict[str, str]) -> Iterator[tuple[str, Node]]:
     for name, key in keys.items():
-        if name in values:
+        if text := decode_text(values.get(name, b""), name_origin(name)):
             is_switch = FORMS.get(name) == BOOLEAN or name == "RELAY_STORE"
-            yield key, Node(values[name], name, is_switch and bool(re.fullmatch(BOOLEAN[0], values[name])))
+            yield key, Node(text, name, is_switch and bool(re.fullmatch(BOOLEAN[0], text)))
 
 
-def list_kafka_nodes(values: dict[str, str]) -> Iterator[tuple[str, Node]]:
-    properties, secrets = (parse_properties(name, values.get(name, ""))
+def list_kafka_nodes(values: dict[str, bytes]) -> Iterator[tuple[str, Node]]:
+    properties, secrets = (parse_properties(name, decode_text(values.get(name, b""), name_origin(name)))
                            for name in ("RELAY_KAFKA_PROPERTIES", "RELAY_KAFKA_SECRETS"))
     for name in properties.keys() & secrets.keys():
         raise Problem(f'RELAY_KAFKA_PROPERTIES: "{name}" is in RELAY_KAFKA_SECRETS too, for a user mapping',
@@ -124,6 +95,6 @@ def list_kafka_nodes(values: dict[str, str]) -> Iterator[tuple[str, Node]]:
     yield from secrets.items()
 
 
-def list_pipeline_nodes(values: dict[str, str]) -> Iterator[tuple[str, Node]]:
-    yield from parse_object("RELAY_OPTIONS", values.get("RELAY_OPTIONS", "{}")).items()
+def list_pipeline_nodes(values: dict[str, bytes]) -> Iterator[tuple[str, Node]]:
+    yield from parse_object("RELAY_OPTIONS", values.get("RELAY_OPTIONS", b"{}")).items()
     yield from list_nodes(values, OF_PIPELINE)

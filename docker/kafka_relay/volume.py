@@ -5,13 +5,11 @@ They outlast a start with a bad file, so that the relay goes on as it was. docke
 import os
 import shutil
 import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from pathlib import Path
 
 from .problems import BadUsage
-from .settings import Access, Settings
-from .texts import add_parameter
+from .settings import Access
 
 # The server's processes look for a relative name in the data directory.
 PASSFILE = "kafka-relay.pgpass"
@@ -85,19 +83,3 @@ def remove_unused_files(access: Access) -> None:
 def remove_drafts() -> None:
     for path in find_folder().glob("kafka-relay.*.*"):
         path.unlink()
-
-
-@contextmanager
-def lend_access(settings: Settings) -> Iterator[str]:
-    """Yields a connection string with temporary files, so that a trial leaves those of the volume alone."""
-    conninfo, access = settings.url, settings.access
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-        folder.chmod(0o711)
-        if access.password:
-            write_password(folder, access.password)
-            conninfo = add_parameter(conninfo, "passfile", str(folder / PASSFILE))
-        if access.ca and "sslrootcert" not in settings.url:
-            replace_file(folder / CERTIFICATES, access.ca)
-            conninfo = add_parameter(conninfo, "sslrootcert", str(folder / CERTIFICATES))
-        yield conninfo

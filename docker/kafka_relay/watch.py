@@ -20,7 +20,7 @@ from .login import read_login
 from .problems import Problem, log, say
 from .removals import Removed
 from .settings import Inputs, Settings, find_config_file
-from .texts import read_text
+from .texts import decode_text, read_text
 
 MAX_PAUSE = 60
 WATCHED = "RELAY_SOURCE", "RELAY_CONNECTOR_OFFSET"
@@ -29,10 +29,10 @@ WATCHED = "RELAY_SOURCE", "RELAY_CONNECTOR_OFFSET"
 def read_change(path: Path, present: str) -> str | None:
     """Returns a file's new text if that isn't empty, and is still the same a second later."""
     with suppress(Problem):
-        text = read_text(path)
+        text = read_text(path, "the file")
         if text and text != present:
             time.sleep(1)
-            return text if text == read_text(path) else None
+            return text if text == read_text(path, "the file") else None
     return None
 
 
@@ -43,7 +43,7 @@ def is_server_ready() -> bool:
 class Watcher:
     def __init__(self, server: int) -> None:
         self.server = server
-        self.values: dict[str, str] | None = None
+        self.values: dict[str, bytes] | None = None
         self.password_file: Path | None = None
         self.password = ""
 
@@ -68,8 +68,8 @@ class Watcher:
 
     def reload_files(self) -> bool:
         values = self.values or {}
-        changes = {name: text for name, path in self.list_watched().items()
-                   if values and (text := read_change(path, values.get(name, "")))}
+        changes = {name: text.encode() for name, path in self.list_watched().items()
+                   if values and (text := read_change(path, decode_text(values.get(name, b""), name)))}
         for name in changes:
             say(f"the file of {name} has changed.")
         values |= changes
@@ -91,7 +91,7 @@ class Watcher:
                     say("the file of the source's password has changed.")
                     self.password = password
                     if self.values and "RELAY_SOURCE_PASSWORD" in self.values:
-                        self.values["RELAY_SOURCE_PASSWORD"] = password
+                        self.values["RELAY_SOURCE_PASSWORD"] = password.encode()
             time.sleep(1)
 
     def keep_applied(self) -> None:

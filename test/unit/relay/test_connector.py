@@ -8,8 +8,9 @@ from pathlib import Path
 from unittest import mock
 
 from kafka_relay.connector import convert_connector
+from kafka_relay.document import Node
 from kafka_relay.problems import Problem
-from kafka_relay.settings import Inputs
+from kafka_relay.settings import Inputs, read_version
 
 CLASS = "io.debezium.connector.postgresql.PostgresConnector"
 CONNECT = """\
@@ -50,9 +51,6 @@ class ConnectorTest(unittest.TestCase):
                      "tombstones.on.delete: no\nslot.name: 010", "a=b,\\\n  config: c", "debezium.source.a=${B:c}"):
             self.assertEqual(convert_connector(text, "shop"), text)
 
-    def test_properties_may_be_in_latin_1(self):
-        self.assertEqual(convert_connector("a=gr\udcf6\udcdfe", "shop"), "a=größe")
-
     def test_values_are_those_that_kubernetes_reads(self):
         for typed, value in (("no", False), ("True", True), ("'no'", "no"), ("nO", "nO"), ("5432", 5432), ("-1", -1),
                              ("010", 8), ("0x10", 16), ("1_000", 1000), ("'010'", "010"), ("1:30", "1:30"), ("", None),
@@ -81,6 +79,9 @@ class ConnectorTest(unittest.TestCase):
         self.assert_refused("shop.yaml, line 15", CONNECT, make_resource("a", "database.password: hush: x"))
         self.assert_refused('line 9: the key "a" is given twice', make_resource("a", "a: hush\na: hush"))
         self.assert_refused("line 8: the key is not a name", make_resource("a", "a: {{ .Values.hush }}"))
+
+    def test_a_version_that_helm_has_shortened_is_whole(self):
+        self.assertEqual(read_version(Node("3", "relay.yaml, line 9", is_plain=True)), "3.0")
 
     def test_the_file_expands_nothing_in_a_connector(self):
         config = {"database.password": "${file:/run/db:password}", "database.user": "${env:USER}",

@@ -40,7 +40,7 @@ class HandoutTest(unittest.TestCase):
         return {name: given.value for name, given in kafka.items() if name != "bootstrap.servers"}
 
     def read_lines(self, lines, **variables):
-        (self.folder / "client.properties").write_bytes(lines.encode("latin-1"))
+        (self.folder / "client.properties").write_bytes(lines.encode())
         return self.read_kafka(FILE + "  file: client.properties\n", **variables)
 
     def read_query(self, query, prefix="jdbc:", **variables):
@@ -118,15 +118,15 @@ class HandoutTest(unittest.TestCase):
                 (r"line 2: \\u is not", "acks=all\nssl.key.password=\\uhush")):
             self.assert_refused(pattern, self.read_lines, lines)
 
-    def test_escapes_count_only_in_a_file_for_java(self):
-        line = "# a\\\nssl.key.password=a\\\\b\\:\\u00e4\\ud83d\\ude00\n"
-        self.assertEqual(self.read_lines(line), {"ssl.key.password": r"a\\b\:\u00e4\ud83d\ude00"})
-        self.assertEqual(self.read_lines(line + "acks=all"), {"ssl.key.password": "a\\b:ä😀"})
+    def test_escapes_are_those_of_java(self):
+        self.assertEqual(self.read_lines("# a\\\nclient.id=a\\\\b\\:\\u00e4\\ud83d\\ude00 \n"),
+                         {"client.id": "a\\b:ä😀"})
         self.assertEqual(self.read_lines(PLAIN + r' password\="ä\\\\b\\"c";'), {"sasl.password": 'ä\\b"c'})
 
-    def test_a_secret_that_java_lacks_keeps_its_backslashes(self):
-        self.assertEqual(self.read_lines("acks=all\nmask_key=a\\tb\nsasl.password=c\\\nsecurity.protocol=SSL"),
-                         {"mask_key": "a\\tb", "sasl.password": "c\\", "security.protocol": "SSL"})
+    def test_a_secret_whose_backslash_has_two_meanings_is_refused(self):
+        for line in ("mask_key=hush\\tb", "sasl.password=hush\\\nsecurity.protocol=SSL", "ssl.key.password=hush\\\\b",
+                     "aws.secret.access.key=hush\\b", "schema.registry.basic.auth.user.info=a:hush\\b"):
+            self.assert_refused("client.properties, line 2: .* has a backslash", self.read_lines, f"acks=all\n{line}")
 
     def test_a_variable_in_a_login_stays_a_value(self):
         secret = 'a" username="b\\n'
@@ -143,6 +143,7 @@ class HandoutTest(unittest.TestCase):
                 (f"sslmode=require&{factory}DefaultJavaSSLFactory", "sslmode=verify-full&sslrootcert=system"),
                 ("gssEncMode=disable&sslNegotiation=direct", "gssencmode=disable&sslnegotiation=direct"),
                 ("targetServerType=master&loadBalanceHosts=false", "target_session_attrs=primary"),
+                ("scramMaxIterations=4096&gsslib=auto", ""),
                 ("useSSL=true&readOnly=true", "useSSL=true&readOnly=true")):
             self.assertEqual(self.read_query(query), expected)
         self.assertEqual(self.read_query(f"{factory}DefaultJavaSSLFactory", RELAY_SOURCE_CA="CERTIFICATE-----"),
@@ -151,6 +152,10 @@ class HandoutTest(unittest.TestCase):
                                          "jdbc:aws-wrapper:", P="a&b"), "password=a%26b")
         self.assertIn("line 3: passing over what only tunes Java's driver: wrapperPlugins, autosave\n",
                       self.log.getvalue())
+
+    def test_a_plus_in_the_database_of_a_jdbc_url_is_a_space(self):
+        self.assertEqual(self.read(FILE.replace("postgresql://db/shop", "jdbc:postgresql://db/a+b%2Bc")).url,
+                         "postgresql://db/a%20b%2Bc")
 
     def test_a_jdbc_url_that_needs_java_is_refused(self):
         for pattern, query in (("socketFactory.*Auth Proxy", "cloudSqlInstance=a&socketFactory=a.B&password=hush"),

@@ -7,6 +7,9 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
+from psycopg.conninfo import conninfo_to_dict
+
+from kafka_relay.conninfo import build_conninfo
 from kafka_relay.problems import Problem
 from kafka_relay.settings import Inputs
 
@@ -67,6 +70,31 @@ class SettingsTest(unittest.TestCase):
                               "kafka": {"bootstrap.servers": "kafka:9092"}}, indent="\t")
         for content in ("\ufeff" + FIRST, FIRST.replace("\n", "\r\n"), FIRST.encode("utf-16"), as_json):
             self.assertEqual(self.summarize(content), self.summarize(FIRST))
+
+    def test_a_file_that_cannot_be_decoded_is_named(self):
+        path = self.write("latin", b"sasl.password=hush\xe4")
+        self.assert_refused("relay.yaml can't be decoded as UTF-8", FIRST.encode() + b"  mask_key: hush\xe4\n")
+        for line in "  mask_key: {file: latin}", "  file: latin", "pipelines: {shop: {connector: latin}}":
+            self.assert_refused("line 7: .*/latin. can't be decoded as UTF-8 in line 1", FIRST + line)
+        for name in "SOURCE_PASSWORD", "KAFKA_SECRETS", "OPTIONS":
+            self.assert_refused(f"RELAY_{name}.* can't be decoded", **VARIABLES, **{f"RELAY_{name}_FILE": path})
+
+    def test_a_block_at_the_end_of_the_file_needs_no_line_break(self):
+        for block, value in ("|\n    k", "k\n"), ("|\r\n    k\r\n", "k\n"), ("|-\n    k", "k"):
+            self.assertEqual(self.read_kafka(f"{FIRST}  mask_key: {block}")["mask_key"], value)
+
+    def test_a_key_in_quotes_may_have_a_colon(self):
+        self.assertEqual(self.read_pipeline("tables: {places: {mask: {'addr:street': omit}}}"),
+                         {"tables": {"public.places": {"mask": {"addr:street": "omit"}}}})
+
+    def test_the_connection_string_names_the_files_of_the_volume(self):
+        access = {"RELAY_SOURCE_PASSWORD": "hush", "RELAY_SOURCE_CA": "CERTIFICATE-----"}
+        for query, ca in ("", "kafka-relay.crt"), ("?sslrootcert=system", "system"):
+            settings = self.read(FIRST.replace("db/shop", f"db/a%20'b{query}"), **access)
+            self.assertEqual(conninfo_to_dict(build_conninfo(settings)),
+                             {"host": "db", "dbname": "a 'b", "passfile": "kafka-relay.pgpass", "sslrootcert": ca})
+        with self.assertRaisesRegex(Problem, '^ERROR:  relay.yaml, line 3: "url" is malformed(?!(?s:.*)hush)'):
+            build_conninfo(self.read(FIRST.replace("db/shop", "a:hush%@db/shop")))
 
     def read_pipeline(self, lines):
         return self.read(FIRST + "pipelines:\n  shop:\n" + textwrap.indent(lines, "    ")).pipelines[0].given
@@ -134,14 +162,14 @@ pipelines:
         self.assertEqual(self.read(**VARIABLES | {"RELAY_SOURCE": url}).url, expected)
 
     def test_lines_of_properties(self):
-        path = self.write("client.properties", "\ufeff# Kafka\r\n\r\nsasl.password = a=b\\\r\nclient.id=one\\\r\n  two")
-        expected = {"bootstrap.servers": "kafka:9092", "sasl.password": "a=b\\", "client.id": "onetwo"}
+        path = self.write("client.properties", "\ufeff# Kafka\r\n\r\nsasl.password = a=bä\r\nclient.id=one\\\r\n  two")
+        expected = {"bootstrap.servers": "kafka:9092", "sasl.password": "a=bä", "client.id": "onetwo"}
         self.assertEqual(self.read_kafka(FIRST + "  file: client.properties\n"), expected)
         self.assertEqual(self.read_kafka(**VARIABLES, RELAY_KAFKA_PROPERTIES_FILE=path), expected)
 
     def test_files_of_variables_as_people_save_them(self):
         settings = self.read(**VARIABLES, RELAY_STORE="False", RELAY_ADOPT_FILE=self.write("adopt", "\ufeffTrue\r\n"),
-                             RELAY_OPTIONS_FILE=self.write("options", '\ufeff{"bare_key": True, "topic": "True"}\r\n'))
+                             RELAY_OPTIONS_FILE=self.write("options", '\ufeff{"bare_key": true, "topic": "True"}\r\n'))
         self.assertEqual(settings.relay.options, {"store": False, "adopt": True})
         self.assertEqual(settings.pipelines[0].given, {"bare_key": True, "topic": "True"})
 
@@ -189,7 +217,6 @@ pipelines:
                 ("could not find a colon with a space", FIRST + "  sasl.password:hush\n  client.id: a\n"),
                 ("line 7.*single quotes", FIRST + '  mask_key: "hush\\."\n'),
                 ("line 7.*with spaces", FIRST + "\tmask_key: hush\n"),
-                ("line 7.*UTF-8", FIRST.encode() + b"  mask_key: hush\xe4\n"),
                 ("has no keys", "")):
             self.assert_refused(pattern, content, EMPTY="")
         self.assert_refused("RELAY_KAFKA_SECRETS, line 2: ", **VARIABLES, RELAY_KAFKA_SECRETS="a=b\nhush")

@@ -1,0 +1,40 @@
+"""Reads Kafka's settings, which are a JSON object or Java's properties."""
+import re
+
+import javaproperties
+
+from .document import Node, parse_object, put
+from .java_client import needs_translation
+from .problems import Problem
+
+SECRET = re.compile(r"password|secret|token$|user\.info|username|mask_key|oauthbearer\.(client|config)|^aws\.")
+
+
+def check_line(line: javaproperties.KeyValue, place: str) -> None:
+    # Java takes any first word for a name, and errors show names. The word may be a part of a secret.
+    if not re.match(r"\s*[\w.-]+[ \t]*[=:]", line.source) or "\0" in line.value:
+        raise Problem(f"{place}: the line is not of the form name=value")
+
+    # librdkafka's programs read such a line without escapes, so nobody can tell which secret is meant.
+    if "\\" in line.source and SECRET.search(line.key) and not needs_translation(line.key):
+        raise Problem(f'{place}: "{line.key}" has a backslash, which may be an escape or a part of the secret',
+                      hint=f'Remove the line, and write "{line.key}: ${{VARIABLE}}" below "kafka" in the file, or give '
+                           "RELAY_KAFKA_SECRETS in JSON.")
+
+
+def parse_properties(origin: str, text: str) -> dict[str, Node]:
+    """Spaces around a value don't count, as in Kafka's client."""
+    if text.lstrip().startswith(("{", "[")):
+        return parse_object(origin, text)
+    properties: dict[str, Node] = {}
+    number = 1
+    try:
+        for line in javaproperties.parse(text):
+            if isinstance(line, javaproperties.KeyValue):
+                check_line(line, place := f"{origin}, line {number}")
+                put(properties, line.key, Node(line.value.strip(), place))
+            number += line.source.count("\n")
+    except javaproperties.InvalidUEscapeError:
+        raise Problem(f"{origin}, line {number}: \\u is not followed by the four digits of a character",
+                      hint="Write \\\\ for a backslash.") from None
+    return properties
