@@ -22,9 +22,8 @@ TARGET = TOP / "docker/kafka_relay/relay.schema.json"
 HEADINGS = {"pipeline_specs": "Options of a pipeline", "table_specs": "Options of a table",
             "outbox_specs": "Options of an outbox"}
 
-# The file's defaults replace the extension's.
-OWN_DEFAULTS = {name: f"`{json.dumps(value)}`".replace('"', "") for name, value in (
-    settings.FILE_RELAY_DEFAULTS | settings.PIPELINE_DEFAULTS | settings.FILE_PIPELINE_DEFAULTS).items()}
+# kafka_relay/defaults.py needs the defaults of these options, and that of "snapshot".
+WITH_DEFAULT = "follow", "auto_repair", "resend_history"
 
 STRING: Schema = {"type": "string", "minLength": 1}
 SCALAR: Schema = {"type": ["string", "number", "boolean"]}
@@ -91,8 +90,6 @@ def read_descriptions(heading: str) -> dict[str, str]:
     section = re.sub(r"\[([^][]*)\]\([^()]*\)", r"\1", section)
     texts: dict[str, str] = {}
     for names, default, text in re.findall(r"^\| (`.*?) \| (.*?) ?(?<!\\)\| (.*?) ?\|$", section, re.MULTILINE):
-        if own := OWN_DEFAULTS.get(names.strip("`")):
-            default = f"{own}, and in SQL {default}"
         parts = [f"default: {default}" if default else "", text.replace("\\|", "|")]
         whole = (f"{names}: " if "," in names else "") + "; ".join(filter(None, parts))
         texts |= dict.fromkeys(re.findall(r"`(\w+)`", names), whole)
@@ -166,6 +163,24 @@ def convert_table(table: str, is_required: bool = False) -> dict[str, Schema]:
             for name, kind, rest in read_rows(table)}
 
 
+def read_pipeline_defaults() -> dict[str, object]:
+    """create_pipeline() adds the default of "snapshot" itself."""
+    defaults: dict[str, object] = {"snapshot": find_all(r'"snapshot\\": \\"(\w+)', "src/sql/api/arguments.c")[0]}
+    for name, kind, rest in read_rows("pipeline_specs"):
+        if name in WITH_DEFAULT:
+            symbol = re.findall(r"\), (\w+)", rest)[0]
+            defaults[name] = json.loads(symbol) if kind == "BOOL" else re.findall(rf'"(\w+)", {symbol}\}}', rest)[0]
+    return defaults
+
+
+def read_json_macro(name: str) -> dict[str, object]:
+    return dict(json.loads(json.loads(find_all(rf"#define {name} (.*)", "src/relay/definition.h")[0])))
+
+
+def add_defaults(forms: dict[str, Schema], defaults: dict[str, object]) -> dict[str, Schema]:
+    return forms | {name: forms[name] | {"default": value} for name, value in defaults.items()}
+
+
 def make_source() -> Schema:
     """The relay's options have no table in C, but the error for an unknown one lists them."""
     patterns = one_or_more(refer("text"))
@@ -179,11 +194,12 @@ def make_source() -> Schema:
     forms = {"store": any_of({"enum": ["auto"]}, refer("switch"), STRING), "confirm": one_word(["kafka", "disk"]),
              "adopt": refer("switch"), "login": one_word(["password", "aws"])}
     forms = choose(forms, re.findall(r'"(\w+)\\"', find_all(r'errhint\("Besides (.*)', "src/relay/calls.c")[0]))
-    switches = json.loads(json.loads(find_all(r"#define TK_RELAY_DEFAULT_OPTIONS (.*)", "src/relay/definition.h")[0]))
+    switches = read_json_macro("TK_RELAY_DEFAULT_OPTIONS")
+    defaults = read_json_macro("TK_RELAY_OWN_DEFAULTS") | switches | {"login": "password"}
     texts = read_descriptions("Options of a relay")
     options = {name: describe(any_of(form, NULL), texts[name])
                for name, form in (forms | dict.fromkeys(switches, refer("switch"))).items()}
-    return any_of(closed(choose(own, settings.SOURCE_KEYS) | options), STRING)
+    return any_of(closed(choose(own, settings.SOURCE_KEYS) | add_defaults(options, defaults)), STRING)
 
 
 def make_kafka() -> Schema:
@@ -207,7 +223,8 @@ def make_pipeline() -> Schema:
                                         "the connector's version, such as 1.9, whose defaults the translation takes"),
            "start_offset": describe({"type": ["string", "object", "null"]},
                                     "the stopped connector's offset, usually {file: PATH}")}
-    return closed(convert_table("pipeline_specs") | choose(own, settings.OWN_KEYS) | {
+    options = add_defaults(convert_table("pipeline_specs"), read_pipeline_defaults())
+    return closed(options | choose(own, settings.OWN_KEYS) | {
         "start_slot": describe(any_of(STRING, NULL), "the slot of a connector from which the pipeline takes over"),
         "tables": describe(any_of(mapping(any_of(refer("table"), NULL)), NULL),
                            "each table's options; a name without a schema is in public")})

@@ -10,7 +10,8 @@
   properties  reads Kafka's settings from Java's properties or JSON
   connector   turns a connector in YAML into the JSON that the extension translates
   variables   the variables RELAY_*, which become branches of that tree
-  settings    what the tree asks for, with the defaults
+  settings    what the tree asks for
+  defaults    what an absent option means to the extension
   inputs      reads the settings for a command
   options     the rules by which options are merged and compared
   permission  objections, and the codes that lift them
@@ -66,4 +67,4 @@ The modules above need no server, and test/unit/relay tests them.
 Options pass through by name, and the extension judges them.
 """
 
-__version__ = "1.8"
+__version__ = "2.0"

@@ -18,7 +18,7 @@ from .settings import Inputs, Settings, find_config_file
 APPLIED = "kafka-relay.applied"
 
 # The container follows the password's file by itself, and translates a connector only once.
-IGNORED = "node", "place", "password_file", "connector", "debezium_version"
+IGNORED = "origin", "node", "place", "password_file", "connector", "debezium_version"
 
 
 def list_fields(value: object) -> object:
@@ -34,7 +34,7 @@ def digest_settings(settings: Settings) -> str:
 
 
 def note_applied(settings: Settings) -> None:
-    if settings.is_file and os.environ.get("PGDATA"):
+    if os.environ.get("PGDATA"):
         volume.replace_file(volume.find_folder() / APPLIED, digest_settings(settings))
 
 

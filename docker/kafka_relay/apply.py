@@ -1,6 +1,6 @@
 """kafka-relay apply: makes the foreign server, the relay and the pipelines agree with the settings.
 
-Each step looks at what exists, so the command can be killed at any point and run again. A file's changes are tried
+Each step looks at what exists, so the command can be killed at any point and run again. The changes are tried
 before anything is changed. The options of tables that the relay has yet to copy are tried when it has them.
 """
 import sys
@@ -23,7 +23,7 @@ from .progress import show_progress
 from .relay import RelayStep
 from .removals import omit_removed
 from .session import Session
-from .settings import Settings, find_config_file
+from .settings import Settings
 from .trial import Outcome, Trial, alter_pipeline
 
 # An attempt waits this long for the changes in a lost relay's slot. Meanwhile no other command can apply a file.
@@ -44,24 +44,16 @@ def try_file(session: Session, settings: Settings, permission: Permission, conni
     return trial
 
 
-def check_new_pipeline(step: PipelineStep, relay: RelayStep) -> None:
-    """Kafka and the options are checked before the source is touched, and before a copy that may take hours."""
-    rows = step.run_check(step.choose_early_options())
-    raise_all(step.find_lacks(rows, lambda: step.is_heir() or relay.will_adopt(relay.conninfo)))
-
-
 def change_pipeline(step: PipelineStep, permission: Permission) -> None:
     with step.session.transaction():
         outcome = Outcome(step, read_state(step.session, step.name))
-        if step.is_file:
-            # A migration may have come since the trial.
-            objections = alter_pipeline(outcome, awaits_tables=False)
-            if outcome.verdict:
-                outcome.verdict.look_up_offers(permission)
-                outcome.warnings += outcome.verdict.accept(step, permission)
-            raise_all(permission.judge(objections))
-        else:
-            step.alter(outcome.before)
+
+        # A migration may have come since the trial.
+        objections = alter_pipeline(outcome, awaits_tables=False)
+        if outcome.verdict:
+            outcome.verdict.look_up_offers(permission)
+            outcome.warnings += outcome.verdict.accept(step, permission)
+        raise_all(permission.judge(objections))
         step.remember_options()
     for warning in outcome.warnings:
         log(format_message("WARNING", warning.message, warning.detail, warning.hint))
@@ -111,30 +103,23 @@ def apply_settings(session: Session, settings: Settings, permission: Permission)
     settings, dropped = omit_removed(session, settings)
     relay = RelayStep(session, settings)
     relay.check_identity()
-    trial = None
-    if settings.is_file:
-        with lend_access(settings) as conninfo:
-            trial = try_file(session, settings, permission, conninfo)
+    with lend_access(settings) as conninfo:
+        trial = try_file(session, settings, permission, conninfo)
     volume.write_files(settings.access)
     cluster = Cluster(session, settings)
     cluster.warn_of_replaced()
     cluster.apply()
     steps = [PipelineStep(session, settings, wanted) for wanted in settings.pipelines]
     for step in steps:
-        if not step.exists and not trial:
-            check_new_pipeline(step, relay)
-        elif step.exists and trial and (relay.changes_patterns() or relay.list_gaining_identity()):
+        if step.exists and (relay.changes_patterns() or relay.list_gaining_identity()):
             strays = relay.list_unmatched(relay.row["include"], relay.row["exclude"])
             step.hold_back_new_tables(relay.row, list(strays.values()), relay.list_gaining_identity())
-    session.remember({"from_file": settings.is_file or None})
-    if trial and not relay.row:
+    if not relay.row:
         session.remember({"first_pipelines": [step.name for step in steps]})
     relay.apply()
-    if trial and relay.expects_tables():
+    if relay.expects_tables():
         trial = try_file(session, settings, permission)
-    if not trial:
-        heirs.end_reviews(session)
-    elif heirs.is_continuing(session):
+    if heirs.is_continuing(session):
         continue_lost_pipelines(session, settings, permission)
         trial = try_file(session, settings, permission)
     steps = [PipelineStep(session, settings, wanted) for wanted in settings.pipelines]
@@ -145,15 +130,14 @@ def apply_settings(session: Session, settings: Settings, permission: Permission)
             step.create()
     for step in steps:
         step.finish()
-    for name in trial.unnamed if trial else []:
+    for name in trial.unnamed:
         log(format_message("WARNING", f'the file lacks pipeline "{name}", which is left as it is',
                            hint=f'Add it to the file, or run "kafka-relay drop {name}".'))
     for name in dropped:
         log(format_message("WARNING", f'pipeline "{name}" was dropped, and is not created again',
                            hint='Take it out of the settings, or run "kafka-relay recreate".'))
-    if settings.is_file:
-        volume.remove_unused_files(settings.access)
-        lift_allowed_masks(steps)
+    volume.remove_unused_files(settings.access)
+    lift_allowed_masks(steps)
 
     # health.sql looks for these.
     session.remember({"applied_for_start": session.fetch("SELECT extract(epoch FROM pg_postmaster_start_time())::text"),
@@ -171,7 +155,7 @@ def lock_settings(session: Session) -> None:
 
 
 def apply(read: Callable[[], Settings], codes: Collection[str] = ()) -> str:
-    """Returns the line that reports the success. A file that isn't applied makes the health check fail."""
+    """Returns the line that reports the success. Settings that aren't applied make the health check fail."""
     with Session(read_login()) as session:
         lock_settings(session)
         try:
@@ -180,12 +164,11 @@ def apply(read: Callable[[], Settings], codes: Collection[str] = ()) -> str:
             note_applied(settings)
         except Exception as error:
             with suppress(Problem):
-                if find_config_file() and session.has_own_server():
+                if session.has_own_server():
                     session.remember({"applied_for_start": None,
                                       "refusal": error.message if isinstance(error, Problem) else "an internal error"})
             raise
-    return (f'kafka-relay: relay "{settings.relay.name}" and its pipeline'
-            + ("s agree with the file" if settings.is_file else " agree with the variables"))
+    return f'kafka-relay: relay "{settings.relay.name}" and its pipelines agree with {settings.origin}'
 
 
 def run_apply(arguments: Namespace) -> None:

@@ -1,7 +1,7 @@
 """Makes the foreign server "events" and its user mapping agree with the settings for Kafka."""
 from psycopg import sql
 
-from .options import Options, list_differing_defaults, make_digest, make_resets, show
+from .options import Options, make_digest, make_resets
 from .permission import Objection, digest_secret
 from .problems import Problem, format_message, log, raise_all
 from .session import Session, SqlProblem
@@ -17,6 +17,7 @@ READ_OPTIONS = {
              "WHERE srvname = 'events' AND usename = current_user",
 }
 INVALID_OPTION_NAME = "HV00D"
+CODEC = "compression.type"
 
 FIND_WAITING_FOR_KEY = """
 SELECT 1 FROM kafka.pipeline p JOIN kafka.relay_heir h USING (pipeline_id), kafka.relay_list_lost(p.name, 'pipeline')
@@ -25,9 +26,7 @@ WHERE kafka.relay_awaits(h) AND NOT is_accepted AND is_current
 
 
 def choose_holder(session: Session, name: str, given: Property) -> str:
-    """The extension knows which properties are secrets. JSON in a variable has chosen the holder itself."""
-    if given.place in CATALOGS:
-        return given.place
+    """The extension knows which properties are secrets."""
     for holder in MAPPING, SERVER:
         required = ["bootstrap.servers=kafka.example"] if holder == SERVER else []
         try:
@@ -49,8 +48,7 @@ class Cluster:
         self.present: dict[str, Options] = {holder: dict(session.run(READ_OPTIONS[holder])) for holder in CATALOGS}
         self.wanted: dict[str, Options] = {SERVER: {}, MAPPING: {}}
         self.problems: list[Problem] = []
-        defaults = {name: Property(value, SERVER) for name, value in settings.kafka_defaults.items()}
-        for name, given in (defaults | settings.kafka).items():
+        for name, given in settings.kafka.items():
             try:
                 if given.value is not None:
                     self.wanted[choose_holder(session, name, given)][name] = given.value
@@ -61,16 +59,16 @@ class Cluster:
         return bool(self.memory.get("digests_of_server", {}).get(name) == make_digest(value))
 
     def find_changes(self, holder: str) -> Options:
-        wanted = make_resets(self.memory.get(holder, {})) | self.wanted[holder]
-        if self.memory.get("from_file") and self.settings.is_file:
-            # A default doesn't undo what SQL has set.
-            wanted |= {name: value for name, value in self.present[holder].items()
-                       if name in self.settings.kafka_defaults and name not in self.settings.kafka
-                       and name not in self.memory.get("given_properties", [])}
+        earlier = make_resets(self.memory.get(holder, {}))
 
-            # Nor does a value that the file had before. Secrets have no digests, so those of the file always count.
-            wanted |= {name: value for name, value in self.present[holder].items()
-                       if self.was_applied(name, wanted.get(name))}
+        # 1.8 has remembered its default codec as if the user had written it. A reset would undo what SQL has set since.
+        if self.memory.get("given_properties") == [] and not self.was_applied(CODEC, self.present[SERVER].get(CODEC)):
+            earlier.pop(CODEC, None)
+        wanted = earlier | self.wanted[holder]
+
+        # An unchanged setting doesn't undo what SQL has set. Secrets have no digests, so they always count.
+        wanted |= {name: value for name, value in self.present[holder].items()
+                   if self.was_applied(name, wanted.get(name))}
         return {name: value for name, value in wanted.items() if value != self.present[holder].get(name)}
 
     def list_changes(self) -> list[str]:
@@ -81,13 +79,6 @@ class Cluster:
     def list_set_by_sql(self) -> list[str]:
         return [name for holder in CATALOGS for name, value in self.present[holder].items()
                 if value != self.wanted[holder].get(name) and name not in self.find_changes(holder)]
-
-    def list_unwritten(self) -> list[str]:
-        """Returns the lines that the file needs to keep what the variables have set."""
-        present, defaults = self.present[SERVER] | self.present[MAPPING], self.settings.kafka_defaults
-        earlier = [*self.memory.get(SERVER, {}), *self.memory.get(MAPPING, {})]
-        return [f"{name}: {show(present.get(name, 'none')) if name in defaults else '(its value)'}"
-                for name in list_differing_defaults(defaults, self.settings.kafka, earlier, present)]
 
     def list_objections(self) -> list[Objection]:
         """After a lost volume a wrong mask_key has made no hash, because the pipelines wait for the former key."""
@@ -120,7 +111,7 @@ class Cluster:
                 self.alter(holder, present[holder])
             self.session.remember({holder: make_resets(self.wanted[holder]) for holder in CATALOGS} | {
                 "digests_of_server": {name: make_digest(value) for name, value in self.wanted[SERVER].items()},
-                "given_properties": [name for name in self.settings.kafka_defaults if name in self.settings.kafka]})
+                "given_properties": None})
 
     def alter(self, holder: str, present: Options) -> None:
         actions = [sql.SQL("DROP {}").format(sql.Identifier(name)) if value is None else
@@ -130,4 +121,4 @@ class Cluster:
             if actions:
                 self.session.run(sql.SQL("ALTER {} OPTIONS ({})").format(OBJECTS[holder], sql.SQL(", ").join(actions)))
         except Problem as problem:
-            raise problem.at("kafka" if self.settings.is_file else holder) from None
+            raise problem.at("kafka") from None

@@ -6,13 +6,14 @@ or the lost one has applied is not new.
 """
 from functools import cached_property
 
+from .defaults import OF_RELAY
 from .guards import list_alternatives
 from .options import Options, as_list
 from .patterns import expand_groups, list_matching, list_near, split_option
 from .permission import Objection
 from .pipeline import PipelineStep
 from .problems import Problem
-from .relay import UNSET, RelayStep
+from .relay import RelayStep
 
 # A released relay doesn't contact its source.
 LIST_COPIES = """
@@ -39,7 +40,7 @@ class Excludes:
         """Only a new pattern needs the source. If the source doesn't answer, the error refuses the file."""
         if self.relay.row.get("released"):
             return dict(self.session.fetch(LIST_COPIES))
-        login = self.relay.options.get("login") or self.relay.present["login"] or UNSET["login"]
+        login = self.relay.options.get("login") or self.relay.present["login"] or OF_RELAY["login"]
         return dict(self.session.fetch("SELECT kafka.relay_list_source(%s, %s, %s, %s)", self.relay.wanted.name,
                                        self.conninfo, login, self.is_successor))
 

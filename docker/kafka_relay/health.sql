@@ -28,7 +28,7 @@ SELECT EXISTS (SELECT FROM pg_extension WHERE extname = 'transactional_kafka') A
 		WHERE name NOT IN (SELECT pipeline FROM kafka.pipelines) AND NOT :'memory'::jsonb ? 'removed'
 			AND :'memory'::jsonb -> 'dropped_pipelines' ? name IS NOT TRUE
 		UNION ALL
-		SELECT state IN ('running', 'copying') OR (state = 'stopped' AND to_jsonb(r) -> 'released' <> 'null' IS TRUE),
+		SELECT state IN ('running', 'copying') OR (state = 'stopped' AND r.released IS NOT NULL),
 			concat_ws(': ', format('relay "%s"', relay), state, reason)
 		FROM kafka.relays, kafka.relay r
 		UNION ALL

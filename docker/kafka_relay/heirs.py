@@ -105,11 +105,6 @@ def hold_heirs(session: Session, names: list[str]) -> None:
     session.run(SET_REVIEWS, dict.fromkeys(names), {})
 
 
-def end_reviews(session: Session) -> None:
-    """Variables have no guards, so with them each difference holds an heir back."""
-    session.run("UPDATE kafka.relay SET adoption = adoption - 'reviews' WHERE adoption ? 'reviews'")
-
-
 def is_continuing(session: Session) -> bool:
     """Returns whether the slot still has changes for the pipelines of a lost relay."""
     return bool(session.run("SELECT 1 FROM kafka.relay_lost_note WHERE is_current AND note ->> 'is' = 'pipeline'"))

@@ -5,7 +5,6 @@ from .variables import warn_of_unknown_variables
 
 def read_inputs() -> Inputs:
     inputs = Inputs()
-    inputs.check_variables()
     warn_of_unknown_variables(inputs.referenced)
     return inputs
 

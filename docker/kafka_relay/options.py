@@ -10,9 +10,6 @@ from .problems import Problem
 
 Options = dict[str, Any]
 
-# What the extension does without these options, for which the image has other defaults
-UNSET: Options = {"follow": "table", "auto_repair": "off", "snapshot": "none", "resend_history": True}
-
 # Only create_pipeline() takes these, or they are no options of the pipeline itself.
 NOT_ALTERED = "tables", "start_slot"
 
@@ -93,13 +90,6 @@ def find_table_changes(earlier: Options, wanted: Options, present: Options, kept
     if of_masks:
         changes["mask"] = drop_nulls(omit(masks, kept) | of_masks)
     return changes
-
-
-def list_differing_defaults(defaults: Options, given: Collection[str], earlier: Collection[str],
-                            present: Options) -> list[str]:
-    """Returns the keys whose present values would change although the file doesn't name them."""
-    return [key for key in dict.fromkeys([*defaults, *earlier])
-            if key not in given and present.get(key) != defaults.get(key)]
 
 
 def has_hidden(value: object) -> bool:

@@ -1,4 +1,4 @@
-"""The codes by which a user allows a change, with --allow or with the file's key "allow".
+"""The codes by which a user allows a change, with --allow, with the file's key "allow", or with RELAY_ALLOW.
 
 A code is a digest of the fields of objections, and never of their texts. So it allows what the user has read and
 nothing else, however long it stays in the file. The fields must be the same on each volume: names, and no OIDs.
@@ -88,8 +88,8 @@ class Refusal(Problem):
         in_file = f'add {codes} to the file\'s list "allow"' if has_key else f'write "allow: [{codes}]" into the file'
         super().__init__("the file has changes that need your permission",
                          "\n".join(text for group in groups.values() for text in list_texts(group)),
-                         f"Correct the file. If you want these changes, {in_file}, or run: "
-                         f"kafka-relay apply --allow {code}")
+                         f"Correct the file. If you want these changes, {in_file}, or add {','.join(groups)} to the "
+                         f"variable RELAY_ALLOW, or run: kafka-relay apply --allow {code}")
         self.groups, self.code = groups, code
 
 

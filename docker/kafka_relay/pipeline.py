@@ -5,11 +5,12 @@ import shlex
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 
+from . import defaults
 from .connector import convert_connector
 from .document import Node
 from .guards import Column, State, Table, list_rules
-from .options import (NOT_ALTERED, UNSET, Options, as_list, drop_nulls, find_changes, find_table_changes,
-                      list_differing_defaults, make_resets, merge, omit, qualify_tables, show)
+from .options import (NOT_ALTERED, Options, as_list, drop_nulls, find_changes, find_table_changes, make_resets, merge,
+                      omit, qualify_tables, show)
 from .patterns import list_matching, split_option
 from .places import find_member, find_place, run_at
 from .problems import Problem, format_message, log, raise_all
@@ -19,7 +20,7 @@ from .translation import translate
 
 # The keys of the memory, by the variables of the first version
 OPTIONS, CONNECTOR = "RELAY_OPTIONS", "RELAY_CONNECTOR"
-FACTS = OPTIONS, CONNECTOR, "options_from_file", "has_own_include", "held", "takes_no_offset"
+FACTS = OPTIONS, CONNECTOR, "has_own_include", "held", "takes_no_offset"
 
 NOT_IN_PREREQUISITE_STATE = "55000"
 
@@ -80,7 +81,7 @@ def read_state(session: Session, name: str) -> State:
 
 class PipelineStep:
     def __init__(self, session: Session, settings: Settings, wanted: Pipeline) -> None:
-        self.session, self.wanted, self.name, self.is_file = session, wanted, wanted.name, settings.is_file
+        self.session, self.wanted, self.name = session, wanted, wanted.name
         self.is_main = wanted.name == settings.relay.name
         self.source_patterns = [settings.relay.include], as_list(settings.relay.exclude or None)
         self.leaving: Collection[str] = ()  # in a trial, the copies that the source's new patterns will remove
@@ -91,14 +92,13 @@ class PipelineStep:
         # The patterns would give all copies to the pipeline of another role.
         if is_own is False:
             raise Problem(f'pipeline "{self.name}" belongs to a role that is not a superuser',
-                          hint=f"Set another {'name' if self.is_file else 'RELAY_NAME'}, or drop that pipeline.")
+                          hint="Choose another name, or drop that pipeline.")
         self.exists = bool(is_own)
         memory = recall_pipeline(session, self.name, self.is_main)
         self.memory: Options = {key: memory.get(key) if self.exists else None for key in FACTS}
         if self.exists and wanted.connector and self.memory[CONNECTOR] is None:
-            setting = '"connector"' if self.is_file else CONNECTOR
-            raise Problem(f'pipeline "{self.name}" was created without {setting}',
-                          hint=f"Remove {setting}, or drop the pipeline.")
+            raise Problem(f'pipeline "{self.name}" was created without "connector"',
+                          hint='Remove "connector" or RELAY_CONNECTOR, or drop the pipeline.')
 
         # A connector is translated only once, so later its file may have anything.
         self.connector = "" if self.exists else convert_connector(
@@ -122,18 +122,12 @@ class PipelineStep:
             self.session.remember({"pipelines": others | {self.name: drop_nulls(self.memory | facts)}})
 
     def remember_options(self) -> None:
-        self.remember({OPTIONS: self.options, "options_from_file": self.is_file or None, "held": None,
+        self.remember({OPTIONS: self.options, "held": None,
                        "has_own_include": "include" in self.wanted.given or None})
 
     def find_table_node(self, name: str) -> Node:
         tables = find_member(self.wanted.node, "tables") or self.wanted.node
         return find_member(tables, name) or self.wanted.node
-
-    def set_options(self, node: Node, options: Options, statement: str, *values: object) -> None:
-        if self.is_file:
-            run_at(self.session, node, options, statement, *values)
-        else:
-            self.session.run(statement, *values, options)
 
     def run_check(self, options: Options) -> list[CheckRow]:
         return [CheckRow(*row) for row in self.session.run(
@@ -162,7 +156,7 @@ class PipelineStep:
         LAST_OPTION ends such a check before it asks whether the options fit together.
         """
         rows = self.run_check(options)
-        if not self.is_file or not any(row.refuses_options() for row in rows):
+        if not any(row.refuses_options() for row in rows):
             return rows
         of_last = self.list_refusals(LAST_OPTION)
         slips = [(row, {key: value}) for key, value in omit(options, NOT_ALTERED).items()
@@ -221,19 +215,19 @@ class PipelineStep:
     def check_offset(self) -> None:
         """Refuses an offset that the pipeline would ignore."""
         if self.wanted.offset and not self.takes_offset():
-            setting = '"start_offset"' if self.is_file else "RELAY_CONNECTOR_OFFSET"
             raise Problem(
-                f'pipeline "{self.name}" can\'t begin at {setting}, because it takes over no slot of a connector',
+                f'pipeline "{self.name}" can\'t begin at "start_offset", because it takes over no slot of a connector',
                 "Only a pipeline that has waited while the connector ran has the changes after the offset. An empty "
                 "volume loses such a pipeline, and a connector with slot.drop.on.stop drops its slot when it stops.",
-                f"Remove {setting}, and apply the settings. The changes between the connector's stop and the "
-                "pipeline's start are not sent. Then make the topics equal to the tables, which deletes the keys that "
-                "only a topic has: " + shlex.join(["kafka-relay", "repair", self.name, "--delete-stale"]))
+                'Remove "start_offset" or RELAY_CONNECTOR_OFFSET, and apply the settings. The changes between the '
+                "connector's stop and the pipeline's start are not sent. Then make the topics equal to the tables, "
+                "which deletes the keys that only a topic has: "
+                + shlex.join(["kafka-relay", "repair", self.name, "--delete-stale"]))
 
     def create(self) -> None:
         if self.wanted.connector:
-            setting = f'the connector of pipeline "{self.name}"' if self.is_file else "RELAY_CONNECTOR"
-            log(format_message("NOTICE", f"{setting} is translated.\n{self.translate_connector()}"))
+            notes = self.translate_connector()
+            log(format_message("NOTICE", f'the connector of pipeline "{self.name}" is translated.\n{notes}'))
             rows = self.check_new(self.choose_first_options())
             log_ending_messages(rows)
             raise_all(self.find_lacks(rows, self.is_heir))
@@ -263,19 +257,10 @@ class PipelineStep:
     def find_changes(self, before: State) -> Options:
         earlier, wanted = omit(self.earlier, NOT_ALTERED), omit(self.options, NOT_ALTERED)
         held: Options = self.memory["held"] or {}
-        if self.is_file:
-            changes = find_changes(earlier, wanted, UNSET | before.options | held)
-        else:
-            changes = make_resets(earlier) | wanted if self.earlier != self.options else {}
-
-        # In the settings null takes the image's default away, whereas alter_pipeline() would make it "initial".
-        if "snapshot" in changes and changes["snapshot"] is None:
-            changes["snapshot"] = UNSET["snapshot"]
-        return held | changes
+        return held | find_changes(defaults.omit_unnamed_defaults(earlier, wanted), wanted,
+                                   defaults.complete_stored(before.options) | held)
 
     def find_table_changes(self, table: str, earlier: Options, wanted: Options, state: State) -> Options:
-        if not self.is_file:
-            return make_resets(earlier) | wanted
         columns = state.tables[table].columns if table in state.tables else {}
         return find_table_changes(earlier, wanted, state.table_options.get(table, {}), state.kept_masks.get(table, []),
                                   columns)
@@ -286,11 +271,9 @@ class PipelineStep:
         The pipeline gets its patterns together with the options of tables. So a table that a new pattern adds is never
         sent without its masks. Until its copy has arrived, this step fails.
         """
-        if not self.is_file and self.earlier == self.options and not self.memory["held"]:
-            return []
         changes = self.find_changes(before)
         if changes:
-            self.set_options(self.wanted.node, changes, "SELECT kafka.alter_pipeline(%s, %s)", self.name)
+            run_at(self.session, self.wanted.node, changes, "SELECT kafka.alter_pipeline(%s, %s)", self.name)
         lines = [f"{key}: {show(value)}" for key, value in changes.items()]
         state = read_state(self.session, self.name) if changes else before
         has_new_patterns = "include" in changes or "exclude" in changes
@@ -298,7 +281,7 @@ class PipelineStep:
             table, node = self.find_table(name), self.find_table_node(name)
 
             # A file may go on naming a table that the source has dropped, unless new patterns could bring it back.
-            is_stale = self.is_file and wanted == earlier and (
+            is_stale = wanted == earlier and (
                 table is not None or not has_new_patterns or not self.may_be_copied(name))
             if table not in state.tables and (wanted is None or is_stale):
                 continue
@@ -315,12 +298,12 @@ class PipelineStep:
 
     def alter_table(self, table: str, node: Node, changes: Options, state: State) -> None:
         # set_table() takes no empty "mask", and null would take the kept masks off too.
-        if self.is_file and changes.get("mask") == {}:
+        if changes.get("mask") == {}:
             changes = omit(changes, ["mask"])
             self.session.run("SELECT kafka.unmask(%s, %s::regclass, %s::text[])", self.name, table,
                              list(omit(state.table_options[table]["mask"], state.kept_masks[table])))
-        if changes or not self.is_file:
-            self.set_options(node, changes, "SELECT kafka.set_table(%s, %s::regclass, %s)", self.name, table)
+        if changes:
+            run_at(self.session, node, changes, "SELECT kafka.set_table(%s, %s::regclass, %s)", self.name, table)
 
     def hold_back_new_tables(self, relay: Options, strays: list[str], keyless: dict[str, str]) -> None:
         """Keeps the tables that the relay is about to copy out of the pipeline, until alter() gives them their options.
@@ -341,19 +324,6 @@ class PipelineStep:
                              {"exclude": [*split_option(present.get("exclude")), f"{spared}(?:{new_tables})"]})
             self.remember({"held": {"exclude": present.get("exclude")}})
 
-    def list_unwritten(self, state: State) -> list[str]:
-        """Returns the lines that the file needs to keep what the variables, or SQL, have chosen."""
-        given = merge(self.memory[CONNECTOR] or {}, self.wanted.given)
-        present = UNSET | state.options
-        lines = [f"{key}: {show(present.get(key))}" for key in
-                 list_differing_defaults(self.wanted.defaults, given, omit(self.earlier, NOT_ALTERED), present)
-                 if key not in ("include", "exclude") or key not in self.earlier]
-        for name, earlier, wanted in self.list_tables():
-            options = state.table_options.get(self.find_table(name) or "", {})
-            lines += [f"tables: {show({name: {key: options[key]}})}"
-                      for key in list_differing_defaults({}, wanted or {}, earlier, options)]
-        return lines
-
     def find_rule_options(self, table: str) -> Options:
         """Returns what the first matching rule of table_rules gives a table."""
         rules = list_rules(self.options, "table_rules")
@@ -363,9 +333,9 @@ class PipelineStep:
     def list_set_by_sql(self, state: State) -> list[str]:
         """Returns the options that the file doesn't have, or has with another value. SQL may have reset one."""
         wanted = self.options
-        present = make_resets(omit(wanted, NOT_ALTERED)) | UNSET | state.options
+        present = make_resets(omit(wanted, NOT_ALTERED)) | defaults.complete_stored(state.options)
         lines = [f"{key}: {show(value)}" for key, value in present.items()
-                 if value != wanted.get(key, UNSET.get(key)) and key != "continue_source"]
+                 if value != wanted.get(key, defaults.OF_PIPELINE.get(key)) and key != "continue_source"]
         of_tables = {self.find_table(name): options for name, options in wanted.get("tables", {}).items()}
         for table, options in state.table_options.items():
             given = merge(self.find_rule_options(table), of_tables.get(table, {}))

@@ -7,6 +7,7 @@ from dataclasses import replace
 from . import volume
 from .capacity import format_defaults
 from .conninfo import lend_access
+from .defaults import complete_stored
 from .guards import State, Table
 from .heirs import list_awaited, object_to_lacking
 from .inputs import read_settings
@@ -21,6 +22,7 @@ from .removals import omit_removed
 from .scratch import open_scratch_session
 from .session import Facts, Notice, Session
 from .settings import Settings
+from .steps import make_printable
 from .terminal import DIFFERS, print_json
 from .trial import Outcome, Trial
 
@@ -105,12 +107,12 @@ class Plan:
     def judge(self, codes: Sequence[str]) -> list[Problem]:
         """Returns the refusal, if any, and notes which of the file's codes allow nothing."""
         permission = Permission(codes, self.settings.allow)
-        refusals = self.trial.judge(permission) if self.settings.is_file else []
+        refusals = self.trial.judge(permission)
         if not (self.trial.problems or self.trial.awaits_tables or self.has_unjudged_heirs()):
             self.unneeded_codes = permission.list_unneeded()
         if self.unneeded_codes:
             self.warnings.append(Problem(f'"allow" has codes that no change needs: {", ".join(self.unneeded_codes)}',
-                                         hint="Remove them from the file, or they allow the same change again."))
+                                         hint="Remove them from the settings, or they allow the same change again."))
         return refusals
 
     def estimate_rows(self, name: str) -> str:
@@ -119,7 +121,7 @@ class Plan:
         return "an unknown number of rows" if rows is None else f"about {rows:,} rows"
 
     def describe_snapshots(self, pipeline: str, before: State, after: State) -> Iterator[str]:
-        had, has = (state.options.get("snapshot") == "initial" for state in (before, after))
+        had, has = (complete_stored(state.options)["snapshot"] == "initial" for state in (before, after))
         tables = after.snapshots - before.snapshots
         if has:
             read = before.tables if had else self.trial.session.fetch_list(LIST_READ, pipeline)
@@ -196,7 +198,7 @@ class Plan:
         yield from (Problem(f'pipeline "{name}", {row.item}: {row.found}', hint=self.extend_hint(row)) for row in rows)
 
     def extend_hint(self, row: CheckRow) -> str | None:
-        if (self.settings.is_file and self.trial.has_valid_relay and row.item.startswith("table ")
+        if (self.trial.has_valid_relay and row.item.startswith("table ")
                 and not self.settings.relay.options.get("set_replica_identity")
                 and row.item.removeprefix("table ") in self.trial.preview.keyless):
             return f'{row.hint} "set_replica_identity: true" below "source" gives all such tables a replica identity.'
@@ -207,7 +209,7 @@ class Plan:
         self.sections = {
             ("relay", self.settings.relay.name): [
                 *([] if trial.relay.row else ["+ it is created"]), *trial.relay.list_changes(),
-                *(volume.list_changes(self.settings.access) if trial.relay.row and self.settings.is_file else []),
+                *(volume.list_changes(self.settings.access) if trial.relay.row else []),
                 *(f"= set by SQL, and stays: {line}" for line in trial.relay.list_set_by_sql())],
             ("kafka", None): [*trial.cluster.list_changes(),
                               *(f"= set by SQL, and stays: {name}" for name in trial.cluster.list_set_by_sql())],
@@ -243,9 +245,10 @@ class Plan:
     def print(self, is_refused: bool) -> None:
         for (kind, name), lines in self.sections.items():
             if lines:
-                print(f'{kind} "{name}"' if name else kind, *lines, sep="\n  ")
+                print(f'{kind} "{name}"' if name else kind, *map(make_printable, lines), sep="\n  ")
         for warning in shorten(self.warnings):
-            print(format_message("WARNING", warning.message, warning.detail, warning.hint))
+            text = format_message("WARNING", make_printable(warning.message), warning.detail, warning.hint)
+            print(*map(make_printable, text.split("\n")), sep="\n")
         totals = ", ".join(f"{count} to {action}" for action, count in self.count_changes().items())
         if is_refused:
             print(f'Plan: {totals}, but "apply" would refuse the settings.')

@@ -3,19 +3,19 @@ from dataclasses import replace
 
 from psycopg.conninfo import conninfo_to_dict
 
+from . import defaults
 from .conninfo import build_conninfo
 from .guards import object_to_exclude, object_to_removal
 from .lost_relay import LostRelay
-from .options import Options, drop_nulls, find_changes, list_differing_defaults, make_digest, make_resets, omit, show
+from .options import Options, find_changes, make_digest, make_resets, omit, show
 from .permission import Objection
 from .problems import Problem, format_message, log, refuse_key
 from .session import Session, SqlProblem
-from .settings import FILE_RELAY_DEFAULTS, SOURCE_KEYS, Relay, Settings
+from .settings import SOURCE_KEYS, Relay, Settings
 from .volume import has_access
 
-# What the extension does without these options
-UNSET: Options = {"event_triggers": True, "set_replica_identity": False, "store": True, "confirm": "disk",
-                  "login": "password"}
+# A plan shows these options of a new relay also if they have their defaults.
+ALWAYS_SHOWN = "store", "confirm", "adopt"
 
 READ_ONLY = "25006"
 
@@ -58,7 +58,7 @@ def check_options(session: Session, relay: Relay) -> list[Problem]:
     for key, value in relay.given.items():
         place = relay.node.get_members("source")[key].place
         if error := find_error({key: None}):
-            problems.append(refuse_key(place, key, [*SOURCE_KEYS, *UNSET, "adopt"]))
+            problems.append(refuse_key(place, key, [*SOURCE_KEYS, *defaults.OF_RELAY]))
         elif error := find_error({key: value}):
             problems.append(error.at(place))
     return problems
@@ -81,13 +81,13 @@ class RelayStep:
         self.conninfo = build_conninfo(settings)
         self.row: Options
         self.row, self.present_conninfo = next(iter(session.run(READ_RELAY)), ({}, None))
-        self.present = UNSET | self.row.get("options", {}) | self.row
+        self.present = defaults.OF_RELAY | self.row.get("options", {}) | self.row
         self.memory = session.recall() if self.row else {}
 
         # An address that SQL has set stays until the file gets another one.
         self.address, self.present_address = digest_address(self.conninfo), digest_address(self.present_conninfo)
-        self.keeps_address = (settings.is_file and self.present_address not in (None, self.address)
-                              and self.address is not None and self.address == self.memory.get("address"))
+        self.keeps_address = (self.present_address not in (None, self.address)
+                              and self.address == self.memory.get("address"))
 
         # The same parameters in another spelling are no change.
         if self.keeps_address or conninfo_to_dict(self.conninfo) == conninfo_to_dict(self.present_conninfo or ""):
@@ -103,10 +103,8 @@ class RelayStep:
                           self.session.fetch("SELECT concat_ws(E'\\n', 'Its state is ' || state || '.', reason, hint) "
                                              "FROM kafka.relays"))
         if self.row and name != self.wanted.name:
-            setting, remedy = (('"name"', f'Write "name: {name}"') if self.settings.is_file
-                               else ("RELAY_NAME", f"Set RELAY_NAME={name}"))
-            raise Problem(f'this database has the relay "{name}", but {setting} is "{self.wanted.name}"',
-                          hint=f"{remedy}. A relay can't be renamed.")
+            raise Problem(f'this database has the relay "{name}", but "name" is "{self.wanted.name}"',
+                          hint=f'Write "name: {name}", or set RELAY_NAME={name}. A relay can\'t be renamed.')
 
     def changes_patterns(self) -> bool:
         return bool(self.row) and (self.row["include"], self.row["exclude"] or "") != (
@@ -117,10 +115,7 @@ class RelayStep:
 
     def find_changes(self) -> Options:
         earlier = self.memory.get("options_of_relay", {})
-        wanted = {key: UNSET.get(key) for key in earlier} | self.options
-        if self.settings.is_file:
-            return find_changes(earlier, wanted, self.present)
-        return {key: value for key, value in wanted.items() if value != self.present.get(key)}
+        return find_changes(earlier, {key: defaults.OF_RELAY.get(key) for key in earlier} | self.options, self.present)
 
     def foresee_store(self) -> str | bool:
         store: str | bool = (self.present | self.find_changes())["store"]
@@ -128,23 +123,20 @@ class RelayStep:
 
     def list_changes(self) -> list[str]:
         if not self.row:
-            return [f"+ {key}: {show(value)}" for key, value in self.wanted.options.items()]
+            shown = {key: defaults.OF_RELAY[key] for key in ALWAYS_SHOWN} | self.wanted.options
+            return [f"+ {key}: {show(value)}" for key, value in shown.items()]
         patterns = {"include": self.wanted.include, "exclude": self.wanted.exclude or None}
         changes = {key: value for key, value in patterns.items() if value != self.row[key]} | self.find_changes()
         return ["~ url"] * (self.conninfo != self.present_conninfo) + [
             f"~ {key}: {show(value)}" for key, value in changes.items()]
 
     def list_set_by_sql(self) -> list[str]:
-        wanted = omit(make_resets(self.row["options"]) | UNSET | self.options, self.find_changes()) if self.row else {}
+        if not self.row:
+            return []
+        wanted = omit(make_resets(self.row["options"]) | defaults.OF_RELAY | self.options,
+                      ["adopt", *self.find_changes()])
         return ["url"] * self.keeps_address + [f"{key}: {show(self.present.get(key))}" for key, value in wanted.items()
                                                if value != self.present.get(key)]
-
-    def list_unwritten(self) -> list[str]:
-        """Returns the lines that the file needs to keep what the variables have set."""
-        present = self.present | {"adopt": self.memory.get("adopt", False)}
-        earlier = [key for key in self.memory.get("options_of_relay", {}) if present.get(key) != UNSET.get(key)]
-        return [f"{key}: {show(present.get(key))}"
-                for key in list_differing_defaults(FILE_RELAY_DEFAULTS, self.wanted.given, earlier, present)]
 
     def list_unmatched(self, include: str, exclude: str | None) -> dict[str, str]:
         """Returns the sent tables that these patterns don't want, each with the name that patterns see."""
@@ -182,17 +174,18 @@ class RelayStep:
 
     def finds_relay(self, conninfo: str) -> bool:
         login = (self.present | self.find_changes())["login"]
-        values = [self.wanted.name, conninfo, *([login] if login not in (None, UNSET["login"]) else [])]
         with self.session.transaction():
-            return bool(self.session.fetch(f"SELECT kafka.relay_finds_lost(%s{', %s' * (len(values) - 1)})", *values))
+            return bool(self.session.fetch("SELECT kafka.relay_finds_lost(%s, %s, %s)", self.wanted.name, conninfo,
+                                           login))
 
     def will_adopt(self, conninfo: str) -> bool:
-        return not self.row and self.wanted.options.get("adopt") is True and self.finds_relay(conninfo)
+        adopts = (defaults.OF_RELAY | self.wanted.options)["adopt"]
+        return not self.row and adopts is True and self.finds_relay(conninfo)
 
     def find_lost(self, conninfo: str) -> LostRelay | None:
         if not self.will_adopt(conninfo):
             return None
-        return LostRelay(self.session, self.wanted, conninfo, UNSET | drop_nulls(self.options))
+        return LostRelay(self.session, self.wanted, conninfo, defaults.OF_RELAY | self.options)
 
     def choose_first_patterns(self, lost: LostRelay | None) -> tuple[str, str]:
         """Returns "include" and "exclude" for create_relay(), which compares their texts with the lost relay's."""
@@ -201,9 +194,9 @@ class RelayStep:
         return self.wanted.include, self.wanted.exclude
 
     def call_create(self, session: Session, conninfo: str, lost: LostRelay | None) -> None:
-        """Only a file has guards, so only with a file the patterns and options may differ from the lost relay's."""
+        """The guards have judged the patterns and options that differ from the lost relay's."""
         include, exclude = self.choose_first_patterns(lost)
-        if lost and self.settings.is_file and lost.has_other_settings():
+        if lost and lost.has_other_settings():
             session.run("SET kafka_relay.takes_other_settings = on")
         session.run("CALL kafka.create_relay(%s, %s, options => %s, include => %s, exclude => %s)", self.wanted.name,
                     conninfo, self.wanted.options, include, exclude or None)
@@ -247,12 +240,10 @@ class RelayStep:
 
     def apply(self) -> None:
         """A start that changes nothing here doesn't need the source."""
-        facts = {"options_of_relay": self.options, "adopt": self.wanted.options.get("adopt"), "address": self.address,
-                 "include": self.wanted.include}
+        facts = {"options_of_relay": self.options, "address": self.address, "include": self.wanted.include}
         if not self.keeps_address and self.present_address not in (None, self.address, self.memory.get("address")):
-            setting = '"url"' if self.settings.is_file else "RELAY_SOURCE"
-            log(format_message("WARNING", f"{setting} replaces an address of the source that SQL may have set",
-                               hint=f"If that address is the right one, write it into {setting}."))
+            log(format_message("WARNING", '"url" replaces an address of the source that SQL may have set',
+                               hint='If that address is the right one, write it into "url" or RELAY_SOURCE.'))
         if self.row and self.list_changes():
             self.session.run("CALL kafka.alter_relay(%s, options => %s, source => %s, include => %s, exclude => %s)",
                              self.wanted.name, self.find_changes(), self.conninfo, self.wanted.include,

@@ -20,15 +20,8 @@ from .properties import parse_properties
 TOP_KEYS = "name", "source", "kafka", "metrics", "pipelines", "allow"
 SOURCE_KEYS = "url", "password", "ca", "include", "exclude"
 
-# "snapshot" is named because alter_pipeline() resets it to "none". Three options are left to the user:
-# set_replica_identity would change only the copy, while the source still published only inserts. A compacted topic
-# would stop the pipeline at a table without a key. auto_delete would delete rows that only the topic has.
-PIPELINE_DEFAULTS: Options = {"follow": "name", "auto_repair": "all", "snapshot": "initial"}
-
-# The variables are older than these recommendations, and keep their own defaults.
-FILE_PIPELINE_DEFAULTS: Options = {"resend_history": False}
-FILE_RELAY_DEFAULTS: Options = {"store": "auto", "confirm": "kafka", "adopt": True}
-FILE_KAFKA_DEFAULTS = {"compression.type": "lz4"}
+METRICS = r"(.*:)?[0-9]+", "must be a port, or an address and a port."
+ONE_LINE = r"[^\n]*", "must be one line."
 
 Part = TypeVar("Part")
 
@@ -54,7 +47,7 @@ class Relay:
     include: str
     exclude: str
     given: Options
-    options: Options  # with the defaults
+    options: Options  # without the nulls
     node: Node
 
 
@@ -67,7 +60,7 @@ class Property:
 @dataclass
 class Pipeline:
     name: str
-    defaults: Options
+    defaults: Options  # the source's patterns
     given: Options
     connector: str
     offset: str
@@ -77,18 +70,21 @@ class Pipeline:
 
 @dataclass
 class Settings:
-    is_file: bool
+    origin: str  # for messages: "the file" or "the variables"
     url: str
     access: Access
     relay: Relay
     kafka: dict[str, Property]
-    kafka_defaults: dict[str, str]
     pipelines: list[Pipeline]
     allow: list[str] | None = None  # None: the file lacks the key
 
 
 def find_config_file() -> Path | None:
     return variables.find_file("RELAY_CONFIG")
+
+
+def name_origin() -> str:
+    return "the file" if find_config_file() else "the variables"
 
 
 def read_options(members: dict[str, Node]) -> Options:
@@ -117,7 +113,8 @@ def read_ca(node: Node | None) -> str:
     path = node.find_file()
     text = node.read_file("ca", path, variables.MAX_CA_SIZE) if path else node.to_text("ca")
     if "CERTIFICATE-----" not in text:
-        raise Problem(f'{node.place}: "ca" must have certificates in PEM format', hint="Write {file: PATH} for a path.")
+        raise Problem(f'{node.place}: "ca" must have certificates in PEM format',
+                      hint="For a path, write {file: PATH} or set RELAY_SOURCE_CA_FILE.")
     return text
 
 
@@ -211,21 +208,19 @@ def read_codes(node: Node | None) -> list[str] | None:
 class Inputs:
     """The file's tree with the variables in it. A command reads only the parts that it needs."""
 
-    def __init__(self, values: dict[str, bytes] | None = None, names: tuple[str, ...] = variables.NAMES) -> None:
-        """values: the variables as they were read earlier"""
+    def __init__(self, names: tuple[str, ...] = variables.NAMES) -> None:
         path = find_config_file()
-        self.is_file = path is not None
-        self.root = read_document(path) if path else Node({}, "the variables")
+        self.root = read_document(path) if path else Node({}, name_origin())
         self.top = self.root.get_members("the file")
         # These keys only hold anchors, and each alias has its own copy.
         for key in [key for key in self.top if key.startswith("x-")]:
             del self.top[key]
         self.referenced = self.root.list_variables()
-        self.values = variables.read_variables(names, self.referenced) if values is None else values
+        self.values = variables.read_variables(names, self.referenced)
         raise_all([refuse_key(node.place, key, TOP_KEYS) for key, node in self.top.items() if key not in TOP_KEYS])
         for key, node in variables.list_nodes(self.values, variables.OF_RELAY):
             put(self.top, key, node)
-        if not self.is_file:
+        if not path:
             self.top.setdefault("name", Node("relay", "RELAY_NAME"))
         source = self.get_section("source")
         if isinstance(source.value, str) and not source.is_null():
@@ -237,33 +232,34 @@ class Inputs:
     def get_section(self, key: str) -> Node:
         return self.top.setdefault(key, Node({}, self.root.place))
 
-    def require(self, section: str, members: dict[str, Node], key: str, example: str) -> Node:
+    def require(self, section: str, members: dict[str, Node], key: str, example: str, variable: str) -> Node:
         if key in members and not members[key].is_null() and members[key].value:
             return members[key]
         raise_all([refuse_key(node.place, other, [key]) for other, node in members.items()
                    if other != key and list_likely(other, [key])][:1])
         place = self.get_section(section).place if section else self.root.place
         raise Problem(f'{place}: "{key}" is missing',
-                      hint=f'Write "{key}: {example}"' + (f' below "{section}".' if section else "."))
+                      hint=f'Write "{key}: {example}"' + f' below "{section}"' * bool(section)
+                      + f", or set {variable}.")
 
     def read_access(self) -> Access:
         password = self.source.get("password")
         if password and password.is_null():
             raise Problem(f'{password.place}: "password" has no value')
         path = (password.find_file() or variables.find_file(password.place)) if password else None
-        return Access(read_checked(self.source, "password", variables.ONE_LINE), path, read_ca(self.source.get("ca")),
-                      read_checked(self.top, "metrics", variables.METRICS))
+        return Access(read_checked(self.source, "password", ONE_LINE), path, read_ca(self.source.get("ca")),
+                      read_checked(self.top, "metrics", METRICS))
 
     def read_relay(self) -> Relay:
-        name = self.require("", self.top, "name", "shop").to_text("name")
-        include = read_pattern(self.require("source", self.source, "include", r"public\..*"), "include")
+        name = self.require("", self.top, "name", "shop", "RELAY_NAME").to_text("name")
+        include = read_pattern(self.require("source", self.source, "include", r"public\..*", "RELAY_INCLUDE"),
+                               "include")
         exclude = read_pattern(self.source["exclude"], "exclude") if "exclude" in self.source else ""
         given = read_options({key: node for key, node in self.source.items() if key not in SOURCE_KEYS})
-        options = drop_nulls((FILE_RELAY_DEFAULTS if self.is_file else {}) | given)
-        return Relay(name, include, exclude, given, options, self.get_section("source"))
+        return Relay(name, include, exclude, given, drop_nulls(given), self.get_section("source"))
 
     def read_url(self) -> str:
-        node = self.require("source", self.source, "url", "postgresql://relay@db.example/shop")
+        node = self.require("source", self.source, "url", "postgresql://relay@db.example/shop", "RELAY_SOURCE")
         has_ca = "ca" in self.source and not self.source["ca"].is_null()
         return convert_jdbc_url(node.to_text("url", quote_in_conninfo), node.place, has_ca)
 
@@ -280,12 +276,12 @@ class Inputs:
                 put(members, name, locate_beside(path, node) if name.endswith(".location") else node)
         for name, node in variables.list_kafka_nodes(self.values):
             put(members, name, node)
-        self.require("kafka", members, "bootstrap.servers", "kafka.example:9092")
+        self.require("kafka", members, "bootstrap.servers", "kafka.example:9092", "RELAY_BROKERS")
         Translator(members).translate()
         return {name: read_property(name, node) for name, node in members.items()}
 
     def read_pipelines(self, relay: Relay) -> list[Pipeline]:
-        place = self.root.place if self.is_file else "RELAY_OPTIONS"
+        place = self.root.place
         section = self.top.get("pipelines", Node({relay.name: Node({}, place)}, place))
         pipelines = section.get_members("pipelines")
         if not pipelines:
@@ -301,38 +297,34 @@ class Inputs:
 
     def read_pipeline(self, name: str, node: Node, relay: Relay) -> Pipeline:
         members = dict(node.get_members(name))
-        own = {key: members.pop(key) for key in OWN_KEYS
-               if key in members and members[key].place != "RELAY_OPTIONS"}
-        defaults = drop_nulls({"include": relay.include, "exclude": relay.exclude or None}) | PIPELINE_DEFAULTS
+        own = {key: members.pop(key) for key in OWN_KEYS if key in members}
+        defaults = drop_nulls({"include": relay.include, "exclude": relay.exclude or None})
         given = qualify_tables(read_options(members), members.get("tables", node).place)
-        return Pipeline(name, defaults | (FILE_PIPELINE_DEFAULTS if self.is_file else {}), given,
-                        read_connector(own.get("connector")), read_offset(own.get("start_offset")), node,
-                        read_version(own.get("debezium_version")))
+        return Pipeline(name, defaults, given, read_connector(own.get("connector")),
+                        read_offset(own.get("start_offset")), node, read_version(own.get("debezium_version")))
 
-    def check_variables(self) -> None:
-        if not self.is_file:
-            variables.require_variables(self.values)
+    def read_allowed(self) -> list[str] | None:
+        """The codes of RELAY_ALLOW count beside those of the file."""
+        codes = read_codes(self.top.get("allow"))
+        for _, node in variables.list_nodes(self.values, {"RELAY_ALLOW": "allow"}):
+            codes = list(dict.fromkeys([*(codes or []), *(read_codes(node) or [])]))
+        return codes
 
     def read_settings(self) -> Settings:
-        """A file's parts are all read, so that the user can correct a slip in each of them at once."""
-        self.check_variables()
+        """All parts are read, so that the user can correct a slip in each of them at once."""
         problems: list[Problem] = []
 
         def attempt(read: Callable[[], Part]) -> Part | None:
             try:
                 return read()
             except Problem as problem:
-                if not self.is_file:
-                    raise
                 problems.append(problem)
                 return None
 
         relay, kafka = attempt(self.read_relay), attempt(self.read_kafka)
         url, access = attempt(self.read_url), attempt(self.read_access)
         pipelines = attempt(lambda: self.read_pipelines(relay)) if relay else None
-        codes = attempt(lambda: read_codes(self.top.get("allow")))
+        codes = attempt(self.read_allowed)
         if problems or relay is None or kafka is None or url is None or access is None or pipelines is None:
             raise Problems(problems)
-        has_defaults = self.is_file and "compression.codec" not in kafka
-        return Settings(self.is_file, url, access, relay, kafka, FILE_KAFKA_DEFAULTS if has_defaults else {}, pipelines,
-                        codes)
+        return Settings(name_origin(), url, access, relay, kafka, pipelines, codes)

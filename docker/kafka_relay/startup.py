@@ -3,37 +3,27 @@ import sys
 from contextlib import suppress
 
 from . import capacity, volume
-from .inputs import read_inputs
 from .login import run_script
 from .problems import Problem, report_problems
-from .settings import Inputs, find_config_file
-
-
-def check_start() -> None:
-    """A bad file doesn't keep the server from starting, so that its pipelines go on."""
-    try:
-        read_inputs()
-    except Problem:
-        if not find_config_file():
-            raise
+from .settings import Inputs
+from .variables import warn_of_unknown_variables
 
 
 def prepare_volume() -> None:
-    """A file's password and CA reach the volume only when the file is applied."""
+    """Bad settings don't keep the server from starting, so that its pipelines go on.
+
+    The password and the CA reach the volume only when the settings are applied.
+    """
     volume.remove_drafts()
     with suppress(Problem):
-        access = Inputs().read_access()
-        if not find_config_file():
-            volume.write_files(access)
-            volume.remove_unused_files(access)
-        elif access.metrics:
-            volume.replace_file(volume.find_folder() / volume.METRICS, access.metrics)
+        inputs = Inputs()
+        warn_of_unknown_variables(inputs.referenced)
+        if metrics := inputs.read_access().metrics:
+            volume.replace_file(volume.find_folder() / volume.METRICS, metrics)
 
 
 def run_step(step: str, arguments: list[str]) -> None:
-    if step == "check-start":
-        check_start()
-    elif step == "prepare-volume":
+    if step == "prepare-volume":
         prepare_volume()
     elif step == "list-defaults":
         print(*capacity.format_defaults(capacity.list_unset(volume.find_folder(), arguments)))

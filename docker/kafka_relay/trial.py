@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 
-from . import capacity
+from . import capacity, defaults
 from .cluster import Cluster
 from .excludes import Excludes
 from .guards import Keys, State, Table, list_rules, object_to_change, object_to_joining, warn_of_late_masks
@@ -13,7 +13,7 @@ from .lost_relay import LostRelay
 from .options import Options, omit
 from .patterns import is_patterns, split_option
 from .permission import Objection, Permission, conceal
-from .pipeline import CheckRow, PipelineStep, read_state
+from .pipeline import OPTIONS, CheckRow, PipelineStep, read_state
 from .preview import Preview
 from .problems import Problem
 from .relay import RelayStep, check_options
@@ -76,7 +76,7 @@ def read_keys(session: Session, name: str, state: State) -> None:
 
 def list_repaired(step: PipelineStep, before: State, after: State, changes_store: bool) -> list[str]:
     """A table that becomes stored can get the repair that it has been waiting for."""
-    old, new = (state.options.get("auto_repair", "off") for state in (before, after))
+    old, new = (defaults.complete_stored(state.options)["auto_repair"] for state in (before, after))
     known = list(before.warnings) if old in (new, "all") and not changes_store else []
     return [] if new == "off" else step.session.fetch_list(LIST_REPAIRABLE, step.name, known)
 
@@ -109,7 +109,9 @@ def alter_pipeline(outcome: Outcome, awaits_tables: bool) -> list[Objection]:
         step.name, [key for key, value in after.options.items() if value != before.options.get(key)],
         [topic for topic in topics if topic])
     found = [] if review else object_to_change(before, after, step.session.split_pattern)
-    if (step.memory["has_own_include"] and "include" not in step.wanted.given
+
+    # A pipeline without a memory was created by SQL, which has chosen its tables.
+    if ((step.memory["has_own_include"] or step.memory[OPTIONS] is None) and "include" not in step.wanted.given
             and after.options.get("include") != before.options.get("include")):
         found.append(Objection("include_lost", (), before.options.get("include"), after.options.get("include"),
                                'its "include" is gone, so it would send all tables of the source'))
@@ -138,7 +140,7 @@ def preview_pipeline(step: PipelineStep, options: Options, planned: list[str]) -
     session.run("CALL kafka.create_pipeline(%s, 'events', options => %s)", step.name,
                 options | {"tables": omit(tables, outboxes), "snapshot": "initial"})
     state = read_state(session, step.name)
-    state.options["snapshot"] = options.get("snapshot", "initial")
+    state.options["snapshot"] = (defaults.OF_PIPELINE | options)["snapshot"]
     state.tables |= {name: Table(None, None, None) for name in planned if patterns and name not in state.tables}
     return state
 
@@ -189,9 +191,7 @@ class Trial:
 
     def run(self, is_whole: bool = False) -> None:
         """is_whole: also finds what "apply" meets only later, at the source and in the tables to come"""
-        if self.settings.is_file:
-            self.check_unwritten()
-            self.check_capacity()
+        self.check_capacity()
         has_source = self.has_valid_relay and self.check_relay(is_whole)
 
         # Kafka isn't asked with a part of its settings, which may lack TLS.
@@ -202,7 +202,7 @@ class Trial:
                 self.cluster.apply()
                 self.check_cluster()
                 self.try_pipelines(is_whole)
-        if self.settings.is_file and (has_source or self.has_valid_relay and is_whole and self.preview.tables):
+        if has_source or self.has_valid_relay and is_whole and self.preview.tables:
             self.check_excludes()
 
     def judge(self, permission: Permission) -> list[Problem]:
@@ -221,7 +221,7 @@ class Trial:
             self.objections += self.relay.list_objections()
             self.objections += self.relay.object_to_url(self.conninfo)
             self.lost = self.relay.find_lost(self.conninfo)
-            if self.settings.is_file and self.lost:
+            if self.lost:
                 self.objections += self.lost.list_objections()
             if is_whole:
                 check = self.relay.check_change if self.relay.row else self.relay.check_source
@@ -279,20 +279,6 @@ class Trial:
                 self.objections += [
                     each.in_pipeline(outcome.step.name, is_late=True)
                     for each in object_to_joining(outcome.joining, other, before.tables | after.tables, excluded)]
-
-    def check_unwritten(self) -> None:
-        """When a file takes over from variables or from SQL, none of its defaults may change anything."""
-        sections = {}
-        if self.relay.row and not self.relay.memory.get("from_file"):
-            sections = {"source": self.relay.list_unwritten(), "kafka": self.cluster.list_unwritten()}
-        for outcome in self.outcomes:
-            if outcome.step.exists and not outcome.step.memory["options_from_file"]:
-                sections[f"pipelines: {outcome.step.name}"] = outcome.step.list_unwritten(outcome.before)
-        lines = [f'below "{section}": {line}' for section, lines in sections.items() for line in lines]
-        if lines:
-            self.problems.append(Problem(
-                "the file's defaults would change settings that it doesn't name", "\n".join(lines),
-                "Write these values into the file to keep them. To change one, write its new value, or null."))
 
     def check_capacity(self) -> None:
         if not all(outcome.step.exists for outcome in self.outcomes):

@@ -8,12 +8,12 @@ import re
 from argparse import Namespace
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from importlib.resources import files
 from pathlib import Path
 
 from .cluster import INVALID_OPTION_NAME, Cluster
 from .connector import convert_connector
 from .conninfo import parse_url
+from .defaults import SCHEMA_TEXT
 from .document import REFERENCE, Node
 from .inputs import read_inputs
 from .java_client import needs_translation
@@ -252,4 +252,4 @@ def validate_file(arguments: Namespace) -> None:
 
 
 def print_schema(_: Namespace) -> None:
-    print(files(__package__).joinpath("relay.schema.json").read_text(), end="")
+    print(SCHEMA_TEXT, end="")

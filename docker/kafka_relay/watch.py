@@ -1,7 +1,6 @@
 """Runs beside the server: applies the settings until that succeeds, and follows changed files.
 
-Of the variables' files only those of the source, its password and the offset are read again, because a half-written
-file of another one could remove a mask. A file with the settings has guards, and is read again for each attempt.
+Each attempt reads all settings again. After a success, only a changed file of a variable in WATCHED begins another one.
 """
 import os
 import threading
@@ -19,8 +18,8 @@ from .apply import apply
 from .login import read_login
 from .problems import Problem, log, say
 from .removals import Removed
-from .settings import Inputs, Settings, find_config_file
-from .texts import decode_text, read_text
+from .settings import Inputs, Settings
+from .texts import read_text
 
 MAX_PAUSE = 60
 WATCHED = "RELAY_SOURCE", "RELAY_CONNECTOR_OFFSET"
@@ -43,7 +42,7 @@ def is_server_ready() -> bool:
 class Watcher:
     def __init__(self, server: int) -> None:
         self.server = server
-        self.values: dict[str, bytes] | None = None
+        self.watched: dict[str, str] = {}  # the texts of WATCHED at the last attempt
         self.password_file: Path | None = None
         self.password = ""
 
@@ -57,8 +56,9 @@ class Watcher:
         return True
 
     def read_settings(self) -> Settings:
-        inputs = Inputs(self.values)
-        self.values = inputs.values
+        self.watched = {name: read_text(path, f"the file that {name}_FILE names")
+                        for name, path in self.list_watched().items()}
+        inputs = Inputs()
         access = inputs.read_access()
         self.password_file, self.password = access.password_file, access.password
         return inputs.read_settings()
@@ -67,12 +67,11 @@ class Watcher:
         return {name: path for name in WATCHED if (path := variables.find_file(name))}
 
     def reload_files(self) -> bool:
-        values = self.values or {}
-        changes = {name: text.encode() for name, path in self.list_watched().items()
-                   if values and (text := read_change(path, decode_text(values.get(name, b""), name)))}
+        changes = {name: text for name, path in self.list_watched().items()
+                   if (text := read_change(path, self.watched.get(name, "")))}
         for name in changes:
             say(f"the file of {name} has changed.")
-        values |= changes
+        self.watched |= changes
         return bool(changes)
 
     def wait_until(self, condition: Callable[[], bool], seconds: float) -> bool:
@@ -90,8 +89,6 @@ class Watcher:
                     volume.write_password(volume.find_folder(), password)
                     say("the file of the source's password has changed.")
                     self.password = password
-                    if self.values and "RELAY_SOURCE_PASSWORD" in self.values:
-                        self.values["RELAY_SOURCE_PASSWORD"] = password.encode()
             time.sleep(1)
 
     def keep_applied(self) -> None:
@@ -107,8 +104,7 @@ class Watcher:
                 return
             except Exception as error:
                 log(str(error) if isinstance(error, Problem) else traceback.format_exc())
-                say(f"{'the file is' if find_config_file() else 'the variables are'} not applied yet. "
-                    f"Trying again in {pause} s.")
+                say(f"the settings are not applied yet. Trying again in {pause} s.")
                 if not self.wait_until(self.reload_files, pause):
                     pause = min(2 * pause, MAX_PAUSE)
             else:

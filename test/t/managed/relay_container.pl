@@ -42,13 +42,11 @@ my %unset = map { $_ => '' } keys %variables;
 is(run_script([qw(start echo as before)], %unset), "0: as before\n", 'without the variables a command runs');
 is(run_script(['health'], %unset), '0: ', '... and is healthy');
 foreach my $case (
-	[ { RELAY_BROKERS     => '' },      qr/RELAY_BROKERS is not set/ ],
-	[ { RELAY_CONFIRM     => 'true' },  qr/RELAY_CONFIRM must be disk or kafka/ ],
-	[ { RELAY_ADOPT       => 'yes' },   qr/RELAY_ADOPT must be true or false/ ],
+	[ { RELAY_BROKERS     => '' },      qr/"bootstrap.servers" is missing\n.*set RELAY_BROKERS/ ],
 	[ { RELAY_SOURCE      => $secret }, qr/both RELAY_SOURCE and RELAY_SOURCE_FILE are set/ ],
 	[ { RELAY_SOURCE_FILE => $secret }, qr/the file that RELAY_SOURCE_FILE names can't be read/ ])
 {
-	like(run_script([qw(start postgres)], %{ $case->[0] }), qr/^1: .*$case->[1]/, "no start: $case->[1]");
+	like(run_script(['plan'], %{ $case->[0] }), qr/^3: .*$case->[1]/, "refused: $case->[1]");
 }
 
 # Each of these programs kills the container when it has done its work.
@@ -102,20 +100,22 @@ SELECT string_agg(o, ' ' ORDER BY o COLLATE "C")
 FROM pg_foreign_server s JOIN pg_user_mapping ON umserver = s.oid, unnest(srvoptions || umoptions) o
 WHERE o !~ '^bootstrap'
 SQL
-is(query($relay, $list_options), '{"follow": "table", "auto_repair": "all", "topic_partitions": 1}',
-	'RELAY_OPTIONS wins over the choices of the image');
+is(query($relay, $list_options), '{"follow": "table", "topic_partitions": 1}',
+	'the pipeline has the options of RELAY_OPTIONS, and no others');
 is(query($relay, $list_properties), "compression.type=lz4 linger.ms=5 mask_key=$secret sasl.password=$secret",
 	'properties and secrets arrive unchanged');
 
 foreach my $case (
 	[ RELAY_KAFKA_SECRETS    => qq({"sasl.password": not_to_be_shown}), qr/RELAY_KAFKA_SECRETS is not a JSON object/ ],
-	[ RELAY_KAFKA_SECRETS    => '{"": "not_to_be_shown"}',              qr/RELAY_KAFKA_SECRETS: zero-length/ ],
-	[ RELAY_KAFKA_PROPERTIES => '{"sasl.password": "not_to_be_shown"}', qr/PROPERTIES: .* a user mapping/ ],
+	[ RELAY_KAFKA_SECRETS    => '{"": "not_to_be_shown"}',              qr/RELAY_KAFKA_SECRETS: / ],
+	[ RELAY_KAFKA_PROPERTIES => '{"sasl.password": "not_to_be_shown"}', qr/"sasl.password" is given twice/ ],
+	[ RELAY_CONFIRM          => 'true',                                 qr/RELAY_CONFIRM: .*confirm/ ],
+	[ RELAY_ADOPT            => 'maybe',                                qr/RELAY_ADOPT: .*adopt/ ],
 	[ RELAY_OPTIONS          => '[]',                                   qr/RELAY_OPTIONS is not a JSON object/ ],
 	[ RELAY_OPTIONS          => '{"folow": "name"}',                    qr/"folow"/ ],
 	[ RELAY_OPTIONS          => '{"tables": {"gone": {}}}',             qr/table public.gone, .* has no copy/ ],
 	[ RELAY_OPTIONS          => '{"tables": {"a": {}, "public.a": {}}}', qr/table public.a twice/ ],
-	[ RELAY_NAME             => 'other',                                qr/Set RELAY_NAME=boxed/ ])
+	[ RELAY_NAME             => 'other',                                qr/set RELAY_NAME=boxed/ ])
 {
 	like(run_script(['apply'], @$case[ 0, 1 ]), qr/^3: .*$case->[2]/s, "refused: $case->[2]");
 }
@@ -182,6 +182,7 @@ SQL
 
 	$run->('SET ROLE app; CREATE SCHEMA mine CREATE TABLE users (id int PRIMARY KEY, email text)');
 	push @owned, RELAY_EXCLUDE => '', RELAY_OPTIONS => '{"tables": {"\"users\"": {"mask": {"email": "omit"}}}}';
+	push @owned, RELAY_ALLOW => run_script(['plan'], @owned) =~ /add (\S+) to the variable RELAY_ALLOW/;
 	like(run_script(['apply'], @owned), qr/^0: .*agree with the variables/s, 'a later start adds a table');
 	is_deeply([ map { value($_)->{after} } consume_until('boxed_owned.public.users', 1, settle => 0) ],
 		[ { id => 1 } ], "... whose mask doesn't go to the role's table of that name");
@@ -196,8 +197,15 @@ query($source, q(INSERT INTO orders VALUES (3, '4333')));
   ('', '{"tables": {"users": {"mask": {"email": "omit"}}}}', '{"linger.ms": 6}',
 	'{"sasl.password": "not_to_be_shown"}');
 $container->start;
-$container->health_becomes(qr/^0: healthy/, 'a later start with other variables');
-is(query($relay, $list_options), '{"follow": "name", "auto_repair": "all", "retained_checkpoints": 7}',
+$container->log_shows(qr/need your permission.*"card" of table public.orders would be sent in clear.*Trying again/s,
+	'variables that lack a mask need permission');
+catch_up($relay);
+is(fold_topic('boxed.public.orders')->[2], '{"id":3}', 'meanwhile the pipeline goes on with its mask');
+($variables{RELAY_ALLOW}) = $container->read_log =~ /add (\S+) to the variable RELAY_ALLOW/;
+$container->kill_all;
+$container->start;
+$container->health_becomes(qr/^0: healthy/, 'RELAY_ALLOW gives that permission');
+is(query($relay, $list_options), '{"retained_checkpoints": 7}',
 	'removed options are reset, and those of SQL stay');
 is(query($relay, $list_properties), 'linger.ms=6 sasl.password=not_to_be_shown', 'so are properties and secrets');
 query($source, q(INSERT INTO orders VALUES (4, '4444')));
@@ -218,7 +226,7 @@ subtest 'a container with an empty volume goes on where the lost one has stopped
 		RELAY_BROKERS => $kafka->address,
 		RELAY_INCLUDE => 'web\..*',
 		RELAY_STORE   => 'false',
-		RELAY_ADOPT   => 'true',
+		RELAY_CONFIRM => 'disk',
 		RELAY_OPTIONS => '{"topic_partitions": 1, "tables": {"web.visits": {"mask": {"address": "omit"}}}}');
 	my $box   = Container->new('adopter', \%settings);
 	my $visit = sub { query($source, 'INSERT INTO web.visits DEFAULT VALUES; DELETE FROM web.visits WHERE id > 1') };
@@ -261,7 +269,7 @@ subtest 'a container with an empty volume goes on where the lost one has stopped
 		local $settings{RELAY_OPTIONS} = '{"tables": {"absent": {}}}';
 		$box->lose_volume;
 		$box->start;
-		$box->log_shows(qr/ERROR: [^\n]*absent/, 'a start adopts the slot, and gets no pipeline');
+		$box->log_shows(qr/"public.absent" does not exist/, 'a start adopts the slot, and gets no pipeline');
 		$visit->();
 	}
 	$box->kill_all;
@@ -272,15 +280,16 @@ subtest 'a container with an empty volume goes on where the lost one has stopped
 	$box->kill_all;
 };
 
-my $slip = '{"column_rules": [{"pattern": "card", "mask": "omit"}]}';
-like(run_script(['apply'], RELAY_OPTIONS => $slip), qr/^0: .*WARNING: [^\n]*matches no column.*meant "\Q.*[.]card"/s,
-	'a later start warns of a mistyped rule');
+my $masks = '"tables": {"users": {"mask": {"email": "omit"}}}';
+my $slip  = qq({"column_rules": [{"pattern": "card", "mask": "omit"}], $masks});
+like(run_script(['apply'], RELAY_OPTIONS => $slip), qr/^3: .*need your permission.*"card"/s,
+	'a mistyped rule needs permission');
 my $replicas = 2;
 wait_until {
-	run_script(['apply'], RELAY_OPTIONS => sprintf '{"topic_replication_factor": %d}', ++$replicas) =~
+	run_script(['apply'], RELAY_OPTIONS => sprintf qq({"topic_replication_factor": %d, $masks}), ++$replicas) =~
 	  /^0: .*WARNING: [^\n]*Kafka would not create/s
 } 'the warning of a setting that Kafka refuses';
-run_script(['apply'], RELAY_OPTIONS => '{"snapshot": "none"}') =~ /^0:/ or die 'the option is refused';
+run_script(['apply'], RELAY_OPTIONS => qq({"snapshot": "none", $masks})) =~ /^0:/ or die 'the option is refused';
 query($relay, q(CALL kafka.pause('boxed')));
 $source->stop;
 like(run_script(['apply']), qr/^0: .*agree with the variables/s,

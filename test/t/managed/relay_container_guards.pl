@@ -190,9 +190,9 @@ CALL kafka.create_pipeline('guarded_sql', 'events', options => '{"include": "pub
 SQL
 $file .= "  guarded_sql:\n";
 $refusal = apply("$file    topic_partitions: 1\n");
-like($refusal, qr/^3: .*the file's defaults would change settings/, "a file's defaults change no pipeline of SQL");
-$file .= join '', map { "    $_\n" } $refusal =~ /below "pipelines: guarded_sql": (.*)/g;
-like(apply($file), qr/^0: /, 'with the listed values the file is applied');
+objects($refusal, include_lost => qr/"guarded_sql": its "include" is gone/);
+$file .= "    include: public.staff\n";
+like(apply($file), qr/^0: /, 'with its own "include" the file takes over a pipeline of SQL');
 
 # Without a terminal a command says what it would do, and does nothing.
 query($relay, q(SELECT kafka.alter_pipeline('guarded', '{"column_rules": null}')));

@@ -39,8 +39,8 @@ sub run_preparation
 
 sub count_triggers { return query($source, 'SELECT count(*) FROM pg_event_trigger'); }
 
-like(prepare(RELAY_INCLUDE        => ''),   qr/^1: .*RELAY_INCLUDE is not set/, 'the command needs the patterns');
-like(prepare(RELAY_EVENT_TRIGGERS => 'no'), qr/^1: .*must be true or false/,    '... and refuses a bad option');
+like(prepare(RELAY_INCLUDE        => ''),      qr/^3: .*set RELAY_INCLUDE/s,'the command needs the patterns');
+like(prepare(RELAY_EVENT_TRIGGERS => 'maybe'), qr/^3: .*EVENT_TRIGGERS: /,  '... and refuses a bad option');
 run_preparation();
 $container->start;
 $container->health_becomes(qr/^0: healthy/, 'the image runs with the role of the script');
@@ -51,7 +51,7 @@ catch_up($relay);
 is(join(' ', map { value($_)->{op} } consume('modest.public.notes')), 'c u', 'RELAY_SET_REPLICA_IDENTITY applies');
 
 is(query($relay, 'SELECT DISTINCT reason FROM kafka.relay_tables'), 'it is not stored', 'RELAY_STORE applies');
-foreach my $case ([ 'public\.notes', '"public\\\\.notes"' ], [ '', 'true' ])
+foreach my $case ([ 'public\.notes', '"public\\\\.notes"' ], [ '', '"auto"' ])
 {
 	my $output = $container->run_script(['apply'], RELAY_STORE => $case->[0]);
 

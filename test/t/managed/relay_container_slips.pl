@@ -79,16 +79,8 @@ $container->kill_all;
 $container->write_file("\xEF\xBB\xBFnot_to_be_shown_01234567890123456789\r\n", 'key');
 $container->write_file($file);
 $container->start;
-$container->log_shows(qr/the file's defaults would change settings.*Trying again/s, "a file's defaults change nothing");
-is_deeply([ ($container->read_log =~ /(below "[^\n]*)/g)[ 0 .. 6 ] ], [ split /\n/, <<'END' ], 'apply lists values');
-below "source": store: true
-below "source": confirm: "disk"
-below "source": adopt: false
-below "kafka": compression.type: "none"
-below "pipelines: slips": resend_history: true
-below "pipelines: slips": topic_partitions: 1
-below "pipelines: slips": tables: {"public.orders": {"mask": {"card": "omit"}}}
-END
+$container->log_shows(qr/need your permission.*"card" of table public.orders would be sent in clear.*Trying again/s,
+	'a file that lacks a mask of the variables needs permission');
 
 $file =~ s/^kafka:\n/  store: true\n  confirm: "disk"\n  adopt: false\nkafka:\n  compression.type: "none"\n/m;
 $file .= <<'END';
@@ -172,7 +164,7 @@ like(run_with(apply => $file), qr/^0: /, 'a new table needs no permission');
 is_deeply(list_records('crm.users'), ['r {"id":1}'], 'a new table is never sent without its masks');
 
 query($relay, <<'SQL');
-SELECT kafka.alter_pipeline('slips', '{"retained_checkpoints": 7, "auto_repair": null}');
+SELECT kafka.alter_pipeline('slips', '{"retained_checkpoints": 7, "auto_repair": "off"}');
 SELECT kafka.set_table('slips', 'orders', '{"mask": {"card": "omit", "note": "omit"}}');
 SQL
 query($relay, q(CALL kafka.create_pipeline('slips_by_sql', 'events')));

@@ -49,8 +49,6 @@ my %variables = (
 	RELAY_BROKERS        => broker(),
 	RELAY_INCLUDE        => 'public\..*',
 	RELAY_CONNECTOR_FILE => "$folder/connector",
-	RELAY_CONFIRM        => 'kafka',
-	RELAY_ADOPT          => 'true',
 	RELAY_OPTIONS        => "{$masks}");
 my $container = Container->new('relay', \%variables);
 my $relay     = $container->{node};
@@ -60,7 +58,7 @@ sub list_rows { return [ map { value($_)->{after} } consume($topic) ]; }
 $container->start;
 $container->health_becomes(qr/^0: healthy\n.*pipeline "relay": running: waits for the connector's offset/s,
 	'the pipeline waits');
-like($container->read_log, qr/RELAY_CONNECTOR is translated.*isolation.level=read_committed/s, 'the log has the notes');
+like($container->read_log, qr/pipeline "relay" is translated.*isolation.level=read_committed/s, 'the log has the notes');
 like($container->read_log, qr/WARNING: +messages in topic crated.message: .*has records/, '... and warns of messages');
 
 query($source, 'INSERT INTO orders DEFAULT VALUES') foreach 2 .. 3;
@@ -77,12 +75,15 @@ is_deeply(list_rows(), [ { id => 1 }, { id => 4 } ], 'the pipeline goes on there
 
 query($source, q(SELECT pg_drop_replication_slot('debezium')));
 like($container->run_script(['apply'], RELAY_CONNECTOR_OFFSET => $offset), qr/^0: /, 'the variables can stay');
-my $options = query($relay, 'SELECT options FROM kafka.pipelines');
+
+# The stored options may leave out "snapshot" if it is "none".
+my $read_options = q(SELECT '{"snapshot": "none"}' || options FROM kafka.pipelines);
+my $options      = query($relay, $read_options);
 $container->kill_all;
 delete $variables{RELAY_CONNECTOR_FILE};
 $container->start;
 $container->health_becomes(qr/^0: healthy\n.*pipeline "relay": running$/s, '... or go');
-is(query($relay, 'SELECT options FROM kafka.pipelines'), $options, 'the pipeline keeps its options');
+is(query($relay, $read_options), $options, 'the pipeline keeps its options');
 query($source, 'INSERT INTO orders DEFAULT VALUES');
 catch_up($relay);
 is_deeply(list_rows(), [ { id => 1 }, { id => 4 }, { id => 5 } ], '... and its masks');
@@ -94,10 +95,7 @@ $container->start;
 $container->health_becomes(qr/^0: healthy\n.*pipeline "relay": running$/s, "an empty volume needs no connector's slot");
 catch_up($relay);
 is_deeply(list_rows(), [ map { { id => $_ } } 1, 4, 5, 6 ], '... and continues the lost pipeline');
-
-# The stored options may leave out "snapshot" if it is "none".
-is(query($relay, q(SELECT '{"snapshot": "none"}' || options FROM kafka.pipelines)), $options,
-	'... with the same options');
+is(query($relay, $read_options), $options, '... with the same options');
 
 $container->kill_all;
 unlike(slurp_file($_), qr/not_to_be_shown/, 'no password is in ' . s{.*/}{}r)

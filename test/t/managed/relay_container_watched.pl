@@ -73,9 +73,9 @@ sub scrape { return HTTP::Tiny->new(proxy => undef, http_proxy => undef)->get("h
 
 symlink "$ENV{TK_MONITORING}/prometheus-postgres-exporter", "$container->{folder}/prometheus-postgres-exporter"
   if $ENV{TK_MONITORING};
-like($container->run_script([qw(start postgres)], RELAY_METRICS => 'yes'), qr/^1: .*RELAY_METRICS must be a port/,
+like($container->run_script(['plan'], RELAY_METRICS => 'yes'), qr/^3: .*RELAY_METRICS: "metrics" must be a port/,
 	'a bad port is refused');
-like($container->run_script([qw(start postgres)], RELAY_SOURCE_CA => "$folder/ca"), qr/^1: .*set RELAY_SOURCE_CA_FILE/,
+like($container->run_script(['plan'], RELAY_SOURCE_CA => "$folder/ca"), qr/^3: .*set RELAY_SOURCE_CA_FILE/s,
 	'... and a path in place of certificates');
 $container->start;
 $container->log_shows(qr/root certificate file .* does not exist|certificate verify failed/, 'verify-full needs a CA');

@@ -4,9 +4,10 @@ import re
 import unittest
 
 from kafka_relay.capacity import find_lacks
+from kafka_relay.defaults import complete_stored, omit_unnamed_defaults
 from kafka_relay.document import Hidden, Node
 from kafka_relay.guards import Column, Keys, State, Table, object_to_change, object_to_joining, warn_of_late_masks
-from kafka_relay.options import find_changes, find_table_changes, list_differing_defaults, merge, show
+from kafka_relay.options import find_changes, find_table_changes, merge, show
 from kafka_relay.patterns import expand_groups, respell, split_option
 from kafka_relay.places import find_place
 from kafka_relay.rules import list_new_words
@@ -43,10 +44,12 @@ class OptionsTest(unittest.TestCase):
         self.assertEqual(find_table_changes(in_file, in_file, {"mask": {"pan": "omit"}}, [], ["pan"]), {})
         self.assertEqual(find_table_changes(in_file, in_file, {}, [], ["card"]), in_file)
 
-    def test_defaults_that_differ_must_be_written(self):
-        self.assertEqual(list_differing_defaults({"same": 1, "other": 1, "written": 1}, ["written"], ["earlier"],
-                                                 {"same": 1, "other": 2, "written": 2, "earlier": 2, "by_sql": 2}),
-                         ["other", "earlier"])
+    def test_defaults_in_an_older_memory_reset_nothing(self):
+        earlier = {"follow": "name", "auto_repair": "all", "snapshot": "initial", "tombstones": False}
+        present = complete_stored({"follow": "name", "auto_repair": "off", "tombstones": False, "resend_history": True})
+        for wanted, changes in (({}, {"tombstones": None}),
+                                ({"tombstones": False, "resend_history": False}, {"resend_history": False})):
+            self.assertEqual(find_changes(omit_unnamed_defaults(earlier, wanted), wanted, present), changes)
 
     def test_a_plan_shows_no_value_of_a_variable(self):
         self.assertEqual(show({"replace": [Hidden("hush")]}), "(from a variable)")

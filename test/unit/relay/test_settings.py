@@ -9,6 +9,7 @@ from unittest import mock
 
 from psycopg.conninfo import conninfo_to_dict
 
+from kafka_relay.applied import digest_settings
 from kafka_relay.conninfo import build_conninfo
 from kafka_relay.problems import Problem
 from kafka_relay.settings import Inputs
@@ -52,18 +53,17 @@ class SettingsTest(unittest.TestCase):
         self.assertRegex(str(caught.exception), f"(?s){pattern}")
         self.assertNotIn("hush", str(caught.exception))
 
-    def test_a_file_has_the_recommended_defaults(self):
-        settings = self.read(FIRST)
-        self.assertEqual(settings.relay.options, {"store": "auto", "confirm": "kafka", "adopt": True})
-        self.assertEqual(settings.kafka_defaults, {"compression.type": "lz4"})
-        self.assertEqual([(pipeline.name, pipeline.defaults) for pipeline in settings.pipelines], [
-            ("shop", {"include": r"public\..*", "follow": "name", "auto_repair": "all", "snapshot": "initial",
-                      "resend_history": False})])
-
-    def test_variables_keep_their_defaults(self):
-        settings = self.read(**VARIABLES)
-        self.assertEqual((settings.relay.name, settings.relay.options, settings.kafka_defaults), ("relay", {}, {}))
-        self.assertNotIn("resend_history", settings.pipelines[0].defaults)
+    def test_variables_are_another_spelling_of_the_file(self):
+        of_file = self.read(FIRST + "allow: [a1234567, b1234567]")
+        of_variables = self.read(RELAY_NAME="shop", RELAY_SOURCE="postgresql://db/shop", RELAY_INCLUDE=r"public\..*",
+                                 RELAY_BROKERS="kafka:9092", RELAY_ALLOW="a1234567,b1234567")
+        self.assertEqual(digest_settings(of_variables), digest_settings(of_file))
+        self.assertEqual((of_file.relay.options, list(of_file.kafka)), ({}, ["bootstrap.servers"]))
+        self.assertEqual([(each.name, each.defaults, each.given) for each in of_file.pipelines],
+                         [("shop", {"include": r"public\..*"}, {})])
+        self.assertEqual(self.read(**VARIABLES).relay.name, "relay")
+        self.assertEqual(self.read(FIRST + "allow: a1234567", RELAY_ALLOW="b1234567").allow, of_file.allow)
+        self.assert_refused("RELAY_SOURCE.*RELAY_BROKERS|RELAY_BROKERS.*RELAY_SOURCE", RELAY_INCLUDE=".*")
 
     def test_encodings_and_json_mean_the_same(self):
         as_json = json.dumps({"name": "shop", "source": {"url": "postgresql://db/shop", "include": r"public\..*"},
