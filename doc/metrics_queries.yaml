@@ -225,17 +225,13 @@ transactional_kafka_open:
         usage: GAUGE
         description: Age of the oldest transaction that is open in Kafka; read_committed consumers of its topics wait for its end
 
-# The relay of the connected database. Before version 1.4 the extension lacks the view kafka.relays, so these two
-# queries read it by query_to_xml(), and have no rows there instead of an error.
+# The relay of the connected database.
 transactional_kafka_relay:
   query: |
     SELECT current_database() AS datname, relay, lag_seconds, source_retained_wal_bytes,
       source_wal_until_slot_lost_bytes,
       coalesce(reason LIKE '%disk now matters%', false)::integer AS relies_on_disk
-    FROM (SELECT query_to_xml('TABLE kafka.relays', false, false, '')
-        WHERE to_regclass('kafka.relays') IS NOT NULL) v (doc),
-      xmltable('/table/row' PASSING v.doc COLUMNS relay text, lag_seconds double precision,
-        source_retained_wal_bytes bigint, source_wal_until_slot_lost_bytes bigint, reason text) r
+    FROM kafka.relays
   metrics:
     - datname:
         usage: LABEL
@@ -258,10 +254,7 @@ transactional_kafka_relay:
 
 transactional_kafka_relay_state:
   query: |
-    SELECT current_database() AS datname, r.*, 1 AS info
-    FROM (SELECT query_to_xml('TABLE kafka.relays', false, false, '')
-        WHERE to_regclass('kafka.relays') IS NOT NULL) v (doc),
-      xmltable('/table/row' PASSING v.doc COLUMNS relay text, state text) r
+    SELECT current_database() AS datname, relay, state, 1 AS info FROM kafka.relays
   metrics:
     - datname:
         usage: LABEL
@@ -282,10 +275,7 @@ transactional_kafka_seen:
     SELECT current_database() AS datname,
       (SELECT system_identifier FROM pg_control_system()) || '.' || d.oid AS database_id,
       coalesce(r.relay, '') AS relay, extract(epoch FROM now())::double precision AS timestamp_seconds
-    FROM pg_database d
-      LEFT JOIN ((SELECT query_to_xml('TABLE kafka.relays', false, false, '')
-          WHERE to_regclass('kafka.relays') IS NOT NULL) v (doc)
-        CROSS JOIN xmltable('/table/row' PASSING v.doc COLUMNS relay text) x) r ON true
+    FROM pg_database d LEFT JOIN kafka.relays r ON true
     WHERE d.datname = current_database() AND pg_has_role('pg_monitor', 'USAGE')
   metrics:
     - datname:
@@ -301,15 +291,13 @@ transactional_kafka_seen:
         usage: GAUGE
         description: Time at which the database had this relay, or had none
 
-# The tables that the relay has yet to copy or compare. Before version 1.5 this query has no rows.
+# The tables that the relay has yet to copy or compare.
 transactional_kafka_relay_progress:
   query: |
-    SELECT current_database() AS datname, r.*
-    FROM (SELECT query_to_xml('TABLE kafka.relay_progress', false, false, '')
-        WHERE to_regclass('kafka.relay_progress') IS NOT NULL) v (doc),
-      xmltable('/table/row[phase != "done"]' PASSING v.doc COLUMNS relay text, "table" text, phase text,
-        rows_done bigint, rows_estimated bigint PATH 'rows_total', rows_per_second double precision,
-        remaining_seconds double precision) r
+    SELECT current_database() AS datname, relay, "table"::text, phase, rows_done, rows_total AS rows_estimated,
+      rows_per_second, remaining_seconds
+    FROM kafka.relay_progress
+    WHERE phase <> 'done'
   metrics:
     - datname:
         usage: LABEL

@@ -397,25 +397,24 @@ SELECT substring(regexp_replace(pg_temp.script(lines), '\n--\s+', ' ', 'g')
 	from '(?:adds the option )?"messages": .*?"\]')
 FROM unnest(ARRAY['message.prefix.exclude.list=beat,noise.*', 'message.prefix.include.list=order.*,bill']) lines;
 
--- A catalog without column_rules gets masks, or lists of today's columns if a pattern could match later ones.
-DROP EXTENSION transactional_kafka CASCADE;
+-- A setting that is too long for a rule becomes masks, or lists of today's columns if a pattern could match later ones.
 DROP TABLE shop.parts, shop.pairs;
-CREATE EXTENSION transactional_kafka VERSION '1.4';
-CREATE SERVER kafka FOREIGN DATA WRAPPER transactional_kafka OPTIONS ("bootstrap.servers" :'broker');
-SELECT substring(pg_temp.script('column.exclude.list=shop.people.pin') from 'The script names.*again');
+SELECT string_agg(',nowhere.t.column_' || n, '') AS long FROM generate_series(1, 600) n \gset
+SELECT substring(pg_temp.script('column.exclude.list=shop.people.pin' || :'long') from 'The script names.*again');
 SELECT pg_temp.options(:'schemaless'
-	|| E'column.exclude.list=shop.people.pin\ncolumn.truncate.to.1.chars=shop.people.name');
-SELECT pg_temp.options(E'table.include.list=shop.p.*\ncolumn.blacklist=.*\\\\.pin.*');
+	|| E'column.truncate.to.1.chars=shop.people.name\ncolumn.exclude.list=shop.people.pin' || :'long');
+SELECT pg_temp.options(E'table.include.list=shop.p.*\ncolumn.blacklist=.*\\\\.pin.*' || :'long');
 SELECT pg_temp.options(E'table.include.list=shop.(orders|people)\n'
-	'column.include.list=shop.orders.*,shop.people.(id|name)');
+	'column.include.list=shop.orders.*,shop.people.(id|name)' || :'long');
 
 -- Later columns are sent only if it is certain that the connector would send them. All of these take today's.
-SELECT pattern, pg_temp.script(E'table.include.list=audit.log\ncolumn.include.list=' || replace(pattern, '\', '\\'))
-	~ '"columns": \["line"\]' AS listed
+SELECT pattern, pg_temp.script(E'table.include.list=audit.log\ncolumn.include.list=' || replace(pattern, '\', '\\')
+	|| :'long') ~ '"columns": \["line"\]' AS listed
 FROM unnest(ARRAY['.*', 'audit\.log\..+', '(shop|audit)\.[^.]+\.(.*)$', 'x,\Qaudit.log.\E.*',
 	'audit\.log\.(?!secret).*', '(?!.*secret).*', 'audit\.log\.[^s].*', 'audit\.log\.[^s]*', '.*(?<!secret)',
 	'audit\.log\..?.?.?.?', 'audit\.log\.[^s]*|x.*', 'audit\.log\.[^s]*\.*', 'audit\.log\.(line|$).*']) pattern;
-SELECT pg_temp.script(E'table.include.list=shop.people\ncolumn.exclude.list=' || pattern) ~ '"columns"' AS listed
+SELECT pg_temp.script(E'table.include.list=shop.people\ncolumn.exclude.list=' || pattern || :'long')
+	~ '"columns"' AS listed
 FROM unnest(ARRAY['shop.people.pin', 'shop.people.pi.']) pattern;
 
 DROP PUBLICATION dbz_publication;

@@ -65,9 +65,8 @@ tk_find_request_file(void)
 		return;
 	request_table = RelationGetRelid(rel);
 	moved |= OidIsValid(request_file) && request_file != rel->rd_rel->relfilenode;
-	if (RelationGetNumberOfAttributes(rel) >= COLUMN_LAST_ROW)
-		request_file = rel->rd_rel->relfilenode;
-	if (OidIsValid(request_file) && request_columns == NULL)
+	request_file = rel->rd_rel->relfilenode;
+	if (request_columns == NULL)
 	{
 		MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
 

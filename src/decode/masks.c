@@ -100,7 +100,7 @@ void
 tk_masks_init(void)
 {
 	definitions = tk_require_own_table("pipeline_table");
-	dated_rules = tk_own_table("dated_rules");
+	dated_rules = tk_require_own_table("dated_rules");
 	present.rules = tk_pipeline->options->column_rules;
 	has_seen_masks |= present.rules != NIL;
 	init_set(&present);
@@ -160,7 +160,7 @@ read_definitions(void)
 	SysScanDesc scan;
 	HeapTuple	row;
 
-	/* Before the update to version 1.1 the table was no catalog, and there were no masks. */
+	/* A change in the backlog may be from version 1.0, where the table was no catalog and there were no masks. */
 	scan = RelationIsAccessibleInLogicalDecoding(rel) ? systable_beginscan(rel, InvalidOid, false, NULL, 0, NULL) : NULL;
 	while (scan != NULL && HeapTupleIsValid(row = systable_getnext(scan)))
 	{

@@ -3,8 +3,7 @@
  *	  The schemas whose ids a pipeline's records have: the table kafka.written_schema.
  *
  * A schema registry can lose its contents while no worker runs.  So each id is stored with its schema before a record
- * with it commits, and worker/schema_watch.c asks the registry about it later.  A catalog before 1.4 lacks the table.
- * The schemas are then known for as long as the process runs, and worker/earlier_schemas.c looks them up anew.
+ * with it commits, and worker/schema_watch.c asks the registry about it later.
  */
 #include "postgres.h"
 
@@ -17,18 +16,11 @@
 #include "kafka/schemas/schema_registry.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
-#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/statement.h"
 
 static HTAB *used = NULL;
 static List *unstored = NIL;	/* of TkUsedSchema, in the pipeline's context */
-
-static bool
-has_catalog(void)
-{
-	return OidIsValid(tk_own_table("written_schema"));
-}
 
 static uint64
 hash_schema(const TkUsedSchema *schema)
@@ -113,11 +105,8 @@ tk_store_used_schemas(void)
 	if (likely(unstored == NIL))
 		return;
 	tk_transaction_begin();
-	if (has_catalog())
-	{
-		foreach(lc, unstored)
-			insert_schema((const TkUsedSchema *) lfirst(lc));
-	}
+	foreach(lc, unstored)
+		insert_schema((const TkUsedSchema *) lfirst(lc));
 	tk_transaction_commit();
 	MemoryContextSwitchTo(caller);
 	list_free(unstored);
@@ -144,8 +133,6 @@ tk_load_used_schemas(void)
 {
 	ListCell   *lc;
 
-	if (!has_catalog())
-		return;
 	foreach(lc, tk_find_rows("written_schema", TK_CELLS(TK_OF_PIPELINE(tk_pipeline->definition->pipeline_id))))
 		load_schema((const TkRow *) lfirst(lc));
 }
@@ -170,7 +157,7 @@ tk_forget_used_schema(TkUsedSchema *schema)
 {
 	const TkCell *keys = TK_CELLS(TK_OF_PIPELINE(tk_pipeline->definition->pipeline_id),
 								  TK_CELL("hash", UInt64GetDatum(schema->hash)));
-	const TkRow *row = has_catalog() ? tk_find_row("written_schema", keys) : NULL;
+	const TkRow *row = tk_find_row("written_schema", keys);
 
 	Assert(unstored == NIL);
 	if (row != NULL)

@@ -189,8 +189,7 @@ tk_markers_settle(char *const *ids, int n, int unused)
 	TkKafkaError error;
 
 	memset(&markers, 0, sizeof(markers));
-	if (!tk_catalog_topics(&stored.list.names, &stored.list.n, &markers.stored_for))
-		return;
+	tk_catalog_topics(&stored.list.names, &stored.list.n, &markers.stored_for);
 	markers.rpc = tk_rpc_create(tk_pipeline->conf, &error);
 	if (markers.rpc == NULL && error.cause != TK_CAUSE_CONFIGURATION)
 		tk_kafka_failed("creating a connection", &error);

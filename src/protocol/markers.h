@@ -27,7 +27,7 @@ extern void tk_markers_settle(char *const *ids, int n, int unused);
 /* Stores what rule 2 has found.  checkpoint_id is that of the first checkpoint of this start. */
 extern void tk_markers_settled(int64_t checkpoint_id);
 
-/* The defence is off if we can't ask the coordinator, and until ALTER EXTENSION UPDATE. */
+/* The defence is off if we can't ask the coordinator. */
 extern bool tk_markers_are_guarded(void);
 
 /* Returns the topics that are stored or admitted. */

@@ -215,11 +215,8 @@ extern void tk_catalog_mark(int64_t checkpoint_id, int64_t committed_at);
  * ----------------------------------------------------------------
  */
 
-/*
- * Reads the stored topics, sorted by strcmp(), and the highest checkpoint that any was stored for.  False: the catalog
- * is that of an earlier version, which has no place for them.
- */
-extern bool tk_catalog_topics(const char ***topics, int *n, int64_t *checkpoint_id);
+/* Reads the stored topics, sorted by strcmp(), and the highest checkpoint that any was stored for. */
+extern void tk_catalog_topics(const char ***topics, int *n, int64_t *checkpoint_id);
 
 /* Stores topics, which may be stored already.  Returns where the commit ends in the WAL. */
 extern uint64_t tk_catalog_store_topics(const char *const *topics, int n, int64_t checkpoint_id);

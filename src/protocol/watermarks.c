@@ -207,10 +207,8 @@ tk_watermarks_init(void)
 		return;
 	if (!tk_markers_are_guarded())
 		tk_stop_sticky(TK_STATE_FAILED,
-					   "Run ALTER EXTENSION transactional_kafka UPDATE if that is due, and otherwise "
 					   "SELECT kafka.alter_pipeline('{\"watermark_interval\": null}'); then CALL kafka.resume().",
-					   "watermarks need brokers from 3.0 on, an authentication other than Kerberos, "
-					   "and the extension's version 1.2 or later");
+					   "watermarks need brokers from 3.0 on, and an authentication other than Kerberos");
 	marks.next.source = tk_pipeline->source;
 	marks.next.timeline = tk_pipeline->remembered.timeline;
 	for (int i = 0; i < stored->n; i++)

@@ -21,7 +21,6 @@
 #include "relay/readiness.h"
 #include "relay/source.h"
 #include "relay/supply/wipe.h"
-#include "server/catalog/members.h"
 #include "server/pg_compat.h"
 #include "server/relayed/supplied.h"
 #include "server/runtime/entries.h"
@@ -234,12 +233,11 @@ begin_stream_at(const TkRelay *relay, XLogRecPtr start)
 void
 tk_forget_later_positions(const TkRelay *relay, XLogRecPtr position)
 {
-	if (relay->keeps_notes)
-		(void) tk_relay_query("WITH heirs AS (UPDATE kafka.relay_heir SET sent_lsn = $1::pg_lsn "
-							  "WHERE sent_lsn > $1::pg_lsn) UPDATE kafka.relay SET adoption = adoption || "
-							  "jsonb_build_object('confirmed', $1, 'described', $1, 'trusted', "
-							  "least((adoption ->> 'trusted')::pg_lsn, $1::pg_lsn))",
-							  TK_ARGS(psprintf(TK_LSN, LSN_FORMAT_ARGS(position))));
+	(void) tk_relay_query("WITH heirs AS (UPDATE kafka.relay_heir SET sent_lsn = $1::pg_lsn "
+						  "WHERE sent_lsn > $1::pg_lsn) UPDATE kafka.relay SET adoption = adoption || "
+						  "jsonb_build_object('confirmed', $1, 'described', $1, 'trusted', "
+						  "least((adoption ->> 'trusted')::pg_lsn, $1::pg_lsn))",
+						  TK_ARGS(psprintf(TK_LSN, LSN_FORMAT_ARGS(position))));
 	tk_relay_commit();
 	tk_restart_workers(MyDatabaseId);
 }
@@ -301,14 +299,13 @@ follow_new_patterns(const TkRelay *relay, bool has_slot)
 	tk_close_source(source);
 }
 
-/* If the lost relay has released its source, this one is released too.  A catalog before version 1.7 can't be. */
+/* If the lost relay has released its source, this one is released too. */
 static bool
 inherit_release(const TkRelay *relay, const char *notes)
 {
-	return strverscmp(relay->version, "1.7") >= 0 &&
-		tk_relay_query("UPDATE kafka.relay SET released = n -> 'note' FROM jsonb_array_elements($1::jsonb) n "
-					   "WHERE n #>> '{note, is}' = 'released' AND NOT n ? 'until' RETURNING true",
-					   TK_ARGS(notes)).nrows > 0;
+	return tk_relay_query("UPDATE kafka.relay SET released = n -> 'note' FROM jsonb_array_elements($1::jsonb) n "
+						  "WHERE n #>> '{note, is}' = 'released' AND NOT n ? 'until' RETURNING true",
+						  TK_ARGS(notes)).nrows > 0;
 }
 
 /*
@@ -421,16 +418,12 @@ remove_own_objects(const TkRelay *relay)
 	drop_types("true", TK_NO_ARGS);
 	if (has_own_schema(relay))
 		(void) tk_relay_query(psprintf("DROP SCHEMA %s CASCADE", relay->prefix), TK_NO_ARGS);
-	if (OidIsValid(tk_own_table("relay_range")))
-		(void) tk_relay_query("DELETE FROM kafka.relay_range; DELETE FROM kafka.relay_key", TK_NO_ARGS);
-	if (OidIsValid(tk_own_table("relay_supply")))
-	{
-		(void) tk_relay_query("DELETE FROM kafka.relay_supply; DELETE FROM kafka.relay_wanted; "
-							  "DELETE FROM kafka.relay_lost_note; DELETE FROM kafka.relay_heir h WHERE NOT EXISTS "
-							  "(SELECT FROM kafka.pipeline p WHERE p.pipeline_id = h.pipeline_id)", TK_NO_ARGS);
-		tk_wipe_if_empty("relay_supply");
-		tk_wipe_if_empty("relay_wanted");
-	}
+	(void) tk_relay_query("DELETE FROM kafka.relay_range; DELETE FROM kafka.relay_key", TK_NO_ARGS);
+	(void) tk_relay_query("DELETE FROM kafka.relay_supply; DELETE FROM kafka.relay_wanted; "
+						  "DELETE FROM kafka.relay_lost_note; DELETE FROM kafka.relay_heir h WHERE NOT EXISTS "
+						  "(SELECT FROM kafka.pipeline p WHERE p.pipeline_id = h.pipeline_id)", TK_NO_ARGS);
+	tk_wipe_if_empty("relay_supply");
+	tk_wipe_if_empty("relay_wanted");
 	(void) tk_relay_query("DELETE FROM kafka.relay", TK_NO_ARGS);
 	tk_relay_commit();
 }

@@ -26,7 +26,6 @@
 #include "utils/xid8.h"
 
 #include "relay/copy_rows.h"
-#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/pg_compat.h"
 #include "server/relayed/relay_writes.h"
@@ -77,8 +76,8 @@ tk_relay_find_key_index(PG_FUNCTION_ARGS)
 TkRanges *
 tk_find_ranges(Relation copy)
 {
-	const TkRow *row = !OidIsValid(tk_own_table("relay_range")) ? NULL :
-	tk_find_row("relay_range", TK_CELLS(TK_CELL("table", ObjectIdGetDatum(RelationGetRelid(copy)))));
+	const TkRow *row = tk_find_row("relay_range",
+								   TK_CELLS(TK_CELL("table", ObjectIdGetDatum(RelationGetRelid(copy)))));
 	TkRanges   *ranges;
 
 	if (row == NULL || tk_is_null(row, "key"))

@@ -13,6 +13,7 @@
 #include "relay/connection.h"
 #include "relay/definition.h"
 #include "relay/rows.h"
+#include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
 #include "server/pg_compat.h"
 #include "server/relayed/relay_copies.h"
@@ -29,27 +30,24 @@ tk_make_relay(const char *name)
 	relay->prefix = psprintf(TK_RELAY_PREFIX "%s", name);
 	relay->include = ".*";
 	relay->options = TK_RELAY_DEFAULT_OPTIONS;
-	relay->keeps_notes = OidIsValid(tk_own_table("relay_heir"));
 	relay->version = strverscmp(version, TK_VERSION) < 0 ? version : TK_VERSION;
 	return relay;
 }
 
-/* Older catalogs lack the columns that are read by to_jsonb(). */
 TkRelay *
 tk_load_relay(void)
 {
 	TkTextRows	rows;
 	TkRelay    *relay;
 
-	if (!OidIsValid(tk_own_table("relay")))
+	if (!OidIsValid(tk_catalog_oid()))
 		return NULL;
 	rows = tk_relay_query("SELECT r.name, r.id, r.include, r.exclude, r.created, s.oid, s.subconninfo, s.subenabled, "
 						  "EXISTS (SELECT FROM pg_subscription_rel "
 						  "WHERE srsubid = s.oid AND srrelid = to_regclass($1 || r.name || '.message')), "
-						  "$2::jsonb || coalesce(to_jsonb(r) -> 'options', '{}') - 'login', to_jsonb(r) ->> 'role', "
-						  "to_jsonb(r) ->> 'confirm' = 'kafka', nullif(to_jsonb(r) -> 'adoption', 'null') ? 'streams', "
-						  "to_jsonb(r) #>> '{adoption, described}', to_jsonb(r) -> 'released' <> 'null', "
-						  "to_jsonb(r) #>> '{options, login}' = 'aws' "
+						  "$2::jsonb || coalesce(r.options, '{}') - 'login', r.role, r.confirm = 'kafka', "
+						  "r.adoption ? 'streams', r.adoption ->> 'described', r.released <> 'null', "
+						  "r.options ->> 'login' = 'aws' "
 						  "FROM kafka.relay r LEFT JOIN pg_subscription s ON s.subname = $1 || r.name "
 						  "AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())",
 						  TK_ARGS(TK_RELAY_PREFIX, TK_RELAY_DEFAULT_OPTIONS));

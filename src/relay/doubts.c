@@ -17,7 +17,6 @@
 #include "relay/trouble.h"
 #include "relay/watch.h"
 #include "server/catalog/catalog.h"
-#include "server/catalog/members.h"
 #include "server/failpoint.h"
 #include "server/relayed/supplied.h"
 #include "server/runtime/table_changes.h"
@@ -32,37 +31,26 @@
 	"doubt, difference, NOT filled, lost, retry_at IS NOT NULL, " \
 	"jsonb_build_array(description -> 'columns', description -> 'membership'), " TK_COLUMN_NAMES ", " \
 	"kafka.relay_list_names(coalesce(description -> 'identity_index', description -> 'primary_key') -> 'columns'), " \
-	"%s FROM kafka.relay_table t WHERE obstacle IS NULL AND description ? 'membership' " \
+	"doubt_kind FROM kafka.relay_table t WHERE obstacle IS NULL AND description ? 'membership' " \
 	"AND coalesce(retry_at <= clock_timestamp(), true) AND %s"
-
-/* A catalog before 1.6 has no kinds, and tells a verification by this text. */
-#define VERIFICATION_REASON "a verification has compared it with the source"
-
-static bool
-has_kinds(void)
-{
-	return get_attnum(tk_own_table("relay_table"), "doubt_kind") != InvalidAttrNumber;
-}
 
 static void
 raise_doubt(Oid copy, const char *why, TkCopyDifference difference, const char *kind)
 {
-	(void) tk_relay_query(psprintf("SELECT kafka.relay_doubt(nullif(ARRAY[$1::oid], '{0}'), $2, $3::integer%s)",
-								   kind != NULL ? psprintf(", kind => %s", quote_literal_cstr(kind)) : ""),
-						  TK_ARGS(psprintf("%u", copy), why, psprintf("%d", difference)));
+	(void) tk_relay_query("SELECT kafka.relay_doubt(nullif(ARRAY[$1::oid], '{0}'), $2, $3::integer, "
+						  "kind => $4::kafka.relay_doubt_kind)",
+						  TK_ARGS(psprintf("%u", copy), why, psprintf("%d", difference), kind));
 }
 
 void
 tk_raise_verification(Oid copy)
 {
-	raise_doubt(copy, VERIFICATION_REASON, TK_COPY_SAME, has_kinds() ? "verification" : NULL);
+	raise_doubt(copy, "a verification has compared it with the source", TK_COPY_SAME, "verification");
 }
 
 bool
 tk_is_verification(const TkRow *copy)
 {
-	if (tk_is_null(copy, "doubt_kind"))
-		return strcmp(tk_get_text(copy, "doubt"), VERIFICATION_REASON) == 0;
 	return strcmp(OidOutputFunctionCall(F_ENUM_OUT, tk_get_value(copy, "doubt_kind")), "verification") == 0;
 }
 
@@ -88,8 +76,7 @@ tk_split_names(char *quoted)
 List *
 tk_list_readable(const TkRelay *relay, const char *condition)
 {
-	TkTextRows	rows = tk_relay_query(psprintf(LIST_READABLE, has_kinds() ? "doubt_kind" : "NULL", condition),
-									  TK_NO_ARGS);
+	TkTextRows	rows = tk_relay_query(psprintf(LIST_READABLE, condition), TK_NO_ARGS);
 	List	   *doubts = NIL;
 
 	for (int i = 0; i < rows.nrows; i++)
@@ -115,10 +102,9 @@ tk_list_readable(const TkRelay *relay, const char *condition)
 List *
 tk_list_doubts(const TkRelay *relay, const char *condition)
 {
-	const char *mode = has_kinds() ? "keeps_rows AND (NOT is_supplied OR doubt_kind <= 'refill')" : "true";
-
-	return tk_list_readable(relay, psprintf("doubt IS NOT NULL AND %s AND NOT %s AND %s", mode,
-											tk_format_awaits_mode(), condition));
+	return tk_list_readable(relay, psprintf("doubt IS NOT NULL AND keeps_rows "
+											"AND (NOT is_supplied OR doubt_kind <= 'refill') "
+											"AND NOT " TK_AWAITS_MODE " AND %s", condition));
 }
 
 void
@@ -161,8 +147,7 @@ tk_settle_doubt(const TkDoubt *doubt, const char *file, int64 rows)
 	}
 	if (doubt->first)
 		tk_spare_noted_rows(relid);
-	if (OidIsValid(tk_own_table("relay_range")))
-		(void) tk_relay_query("DELETE FROM kafka.relay_range WHERE \"table\" = $1::oid", TK_ARGS(doubt->copy_oid));
+	(void) tk_relay_query("DELETE FROM kafka.relay_range WHERE \"table\" = $1::oid", TK_ARGS(doubt->copy_oid));
 	if (doubt->first && doubt->had_wrong_rows)
 		tk_report_mended_copy(relid, TK_COPY_KEYS, false, doubt->lost, doubt->why);
 	tk_review_copy(relid);
@@ -187,7 +172,7 @@ tk_postpone_doubt(const TkDoubt *doubt, bool is_busy)
 
 	ereport(failure != NULL ? LOG : DEBUG1,
 			(errmsg("relay \"%s\": %s", doubt->relay->name, failure != NULL ? failure : cause)));
-	if (failure != NULL && get_attnum(tk_own_table("relay_table"), "failure_hint") != InvalidAttrNumber)
+	if (failure != NULL)
 	{
 		const char *hint = code == ERRCODE_INSUFFICIENT_PRIVILEGE ? tk_propose_read_right(doubt->source_oid) :
 		doubt->error->hint;

@@ -25,7 +25,7 @@ typedef struct TkDoubt
 	const char *name;			/* at the source, quoted */
 	const char *count;			/* of its doubts so far */
 	const char *why;
-	const char *kind;			/* a kafka.relay_doubt_kind; NULL on a catalog before 1.6 */
+	const char *kind;			/* a kafka.relay_doubt_kind */
 	TkCopyDifference difference;
 	bool		first;
 	bool		lost;

@@ -22,7 +22,6 @@
 
 #include "relay/copy_rows.h"
 #include "relay/first_rows.h"
-#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warnings.h"
@@ -68,9 +67,8 @@ make_key_digest(const TkSummedTable *table)
 bool
 tk_has_sent_placeholder(Oid relid)
 {
-	return OidIsValid(tk_own_table("relay_key")) &&
-		tk_find_row("relay_key", TK_CELLS(TK_CELL("table", ObjectIdGetDatum(relid)),
-										  TK_CELL("kind", CharGetDatum('p')))) != NULL;
+	return tk_find_row("relay_key", TK_CELLS(TK_CELL("table", ObjectIdGetDatum(relid)),
+											 TK_CELL("kind", CharGetDatum('p')))) != NULL;
 }
 
 /* Each digest of a key leads to the 24 characters of the row's digest, followed by the number of such rows. */

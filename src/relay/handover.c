@@ -65,18 +65,12 @@ static int64 late_us;
 static XLogRecPtr keys_until;
 static int64 keys_due_us;
 
-/* A catalog before version 1.7 lacks the columns relies_on_disk and wanted_passed of kafka.relay. */
-static bool has_slot_columns;
 static bool stored_reliance;
 
 void
 tk_begin_handover(void)
 {
-	TkTextRows	stored = tk_relay_query("SELECT (to_jsonb(r) -> 'relies_on_disk')::boolean FROM kafka.relay r",
-										TK_NO_ARGS);
-
-	has_slot_columns = tk_text_at(stored, 0, 0) != NULL;
-	stored_reliance = tk_bool_at(stored, 0, 0);
+	stored_reliance = tk_bool_at(tk_relay_query("SELECT relies_on_disk FROM kafka.relay", TK_NO_ARGS), 0, 0);
 	if (stored_reliance)
 		TK_SET_RELAY_STATE(relies_on_disk, true);
 	stamp[0] = '\0';
@@ -92,9 +86,8 @@ tk_begin_handover(void)
 static void
 store_reliance(const TkRelay *relay, bool relies_on_disk)
 {
-	if (has_slot_columns)
-		(void) tk_relay_query("UPDATE kafka.relay SET relies_on_disk = $1::boolean",
-							  TK_ARGS(relies_on_disk ? "true" : "false"));
+	(void) tk_relay_query("UPDATE kafka.relay SET relies_on_disk = $1::boolean",
+						  TK_ARGS(relies_on_disk ? "true" : "false"));
 	tk_relay_commit();
 	stored_reliance = relies_on_disk;
 	if (relies_on_disk)
@@ -144,7 +137,7 @@ awaits_keys(void)
 		keys_due_us = tk_deadline_in(WANTED_MS);
 	}
 	until = psprintf(TK_LSN, LSN_FORMAT_ARGS(keys_until));
-	if (!has_slot_columns || tk_relay_query(FIND_AWAITED_KEYS, TK_ARGS(until)).nrows == 0)
+	if (tk_relay_query(FIND_AWAITED_KEYS, TK_ARGS(until)).nrows == 0)
 		return false;
 	if (tk_now_us() < keys_due_us)
 		return true;
@@ -208,7 +201,7 @@ tk_tend_handover(const TkRelay *relay, const TkRelayState *state)
 
 	if (state->relies_on_disk != stored_reliance)
 		store_reliance(relay, state->relies_on_disk);
-	if (!relay->keeps_notes || !tk_has_source_objects())
+	if (!tk_has_source_objects())
 		return;
 	if (relay->adopts)
 		wait = tk_relay_query("SELECT * FROM kafka.relay_tend_adoption($1::pg_lsn) WHERE reason IS NOT NULL",

@@ -19,6 +19,10 @@
 
 static ProcessUtility_hook_type previous_hook = NULL;
 
+/*
+ * This also holds before an older catalog is updated.  Otherwise PostgreSQL would apply the relay's stream without the
+ * tap, and confirm messages that nobody has followed.
+ */
 bool
 tk_is_own_subscription(const char *name)
 {

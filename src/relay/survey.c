@@ -100,11 +100,6 @@
 	"SELECT coalesce(jsonb_object_agg(key, value), '{}') FROM kafka_relay_NAME.describe_table($1) d, jsonb_each(d) " \
 	"WHERE key IN ('parents', 'bound')"
 
-/* A catalog of version 1.4 can't follow a Relation message, and gets the table's present description instead. */
-#define DESCRIBE_FOR_OLD_CATALOG \
-	"SELECT kafka_relay_NAME.describe_named(nspname || '.' || relname) " \
-	"FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = $1"
-
 /* When a kind of survey has last ended, and how long the source has worked for it */
 typedef struct Survey
 {
@@ -260,8 +255,6 @@ tk_follow_failed_table(const TkRelay *relay, const TkApplyError *error)
 
 		(void) tk_relay_query(FOLLOW_BOUND, TK_ARGS(table, bound));
 	}
-	else if (strcmp(relay->version, "1.4") == 0 && error->sqlerrcode != ERRCODE_UNIQUE_VIOLATION)
-		messages = tk_ask_source(tk_control, relay, DESCRIBE_FOR_OLD_CATALOG, TK_ARGS(table));
 	else if (error->sqlerrcode == ERRCODE_PROGRAM_LIMIT_EXCEEDED)
 		(void) tk_relay_query("SELECT kafka.relay_drop_range_indexes(ARRAY[\"table\"], NULL) FROM kafka.relay_table "
 							  "WHERE source_oid = $1::oid", TK_ARGS(table));

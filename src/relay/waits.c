@@ -23,7 +23,6 @@
 #include "relay/supply/automatic.h"
 #include "relay/waits.h"
 #include "relay/watch.h"
-#include "server/catalog/members.h"
 #include "server/oids.h"
 #include "server/relayed/relay_copies.h"
 #include "server/relayed/supplied.h"
@@ -60,9 +59,8 @@ typedef struct Wait
 static void
 report_progress(const Wait *wait, const TkRelayState *state)
 {
-	TkTextRows	done = tk_relay_query(psprintf("SELECT count(*) FILTER (WHERE doubt IS NULL), count(*), %s "
-											   "FROM kafka.relay_table", OidIsValid(tk_own_table("relay_range")) ?
-											   "kafka.relay_describe_progress()" : "NULL"), TK_NO_ARGS);
+	TkTextRows	done = tk_relay_query("SELECT count(*) FILTER (WHERE doubt IS NULL), count(*), "
+									  "kafka.relay_describe_progress() FROM kafka.relay_table", TK_NO_ARGS);
 	const char *detail = state->trouble.reason[0] == '\0' ? tk_text_at(done, 0, 2) :
 	psprintf("The relay is %s: %s.", state->trouble.state, state->trouble.reason);
 
@@ -149,8 +147,8 @@ await_heartbeat(Wait *wait, bool survey)
 static bool
 await_doubts(Wait *wait)
 {
-	const char *find = psprintf("SELECT FROM kafka.relay_table t WHERE (doubt IS NOT NULL OR %s) "
-								"AND obstacle IS NULL AND failure IS NULL LIMIT 1", tk_format_awaits_mode());
+	const char *find = "SELECT FROM kafka.relay_table t WHERE (doubt IS NOT NULL OR " TK_AWAITS_MODE ") "
+	"AND obstacle IS NULL AND failure IS NULL LIMIT 1";
 	TkRelayState state;
 
 	do
@@ -282,10 +280,9 @@ tk_compare_with_source(Oid table)
 static bool
 has_silent_comparisons(const char *pipeline)
 {
-	return OidIsValid(tk_own_table("relay_comparison")) &&
-		tk_relay_query("SELECT FROM kafka.relay_comparison JOIN kafka.pipeline USING (pipeline_id) "
-					   "WHERE name = $1 LIMIT 1",
-					   TK_ARGS(pipeline)).nrows > 0;
+	return tk_relay_query("SELECT FROM kafka.relay_comparison JOIN kafka.pipeline USING (pipeline_id) "
+						  "WHERE name = $1 LIMIT 1",
+						  TK_ARGS(pipeline)).nrows > 0;
 }
 
 /* A silent comparison may end in a snapshot. */

@@ -16,7 +16,6 @@
 #include "decode/copies.h"
 #include "emit/topics.h"
 #include "protocol/pipeline.h"
-#include "server/catalog/members.h"
 #include "server/catalog/unfinished.h"
 #include "server/oids.h"
 #include "server/runtime/clock.h"
@@ -118,7 +117,7 @@ tk_tell_snapshot_ends(void)
 	seen_changes = changes;
 	begun = tk_thread_cpu_us();
 	tk_transaction_begin();
-	again = !OidIsValid(tk_own_table("snapshot_end")) || follow_snapshots();
+	again = follow_snapshots();
 	tk_transaction_commit();
 	MemoryContextSwitchTo(tk_pipeline->context);
 	next_us = tk_now_us() + Max(LOOK_US, 100 * (tk_thread_cpu_us() - begun));

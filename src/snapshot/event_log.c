@@ -4,7 +4,7 @@
  *
  * A row is stored before Kafka commits its checkpoint, and names the last transaction and the last block that it has
  * events of.  A start keeps the row if Kafka is beyond both.  A row that a failover has lost only lets events come
- * twice, and so does the catalog of version 1.1, which has no such table.
+ * twice.
  */
 #include "postgres.h"
 
@@ -16,15 +16,8 @@
 #include "protocol/append.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
-#include "server/catalog/members.h"
 #include "server/oids.h"
 #include "snapshot/event_log.h"
-
-static bool
-has_table(void)
-{
-	return OidIsValid(tk_own_table("sent_event"));
-}
 
 static void
 store_batch(const TkEventBatch *batch)
@@ -53,8 +46,7 @@ tk_store_sent_events(int64 checkpoint)
 	tk_transaction_begin();
 	for (; batch != NULL; batch = tk_find_event_batch(checkpoint))
 	{
-		if (has_table())
-			store_batch(batch);
+		store_batch(batch);
 		tk_drop_event_batch();
 	}
 	tk_transaction_commit();
@@ -77,8 +69,6 @@ tk_load_sent_events(const List *relids, XLogRecPtr start)
 	};
 	uint64		n;
 
-	if (!has_table())
-		return;
 	(void) tk_execute(&discard, values, NULL, false);
 	n = tk_execute(&load, values, NULL, false);
 	for (uint64 row = 0; row < n; row++)
@@ -106,6 +96,6 @@ tk_keep_sent_events(const List *relids)
 	List	   *forgotten = tk_forget_sent_events(relids);
 	Datum		values[2] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), tk_make_oid_array(forgotten)};
 
-	if (forgotten != NIL && has_table())
+	if (forgotten != NIL)
 		(void) tk_execute(&forget, values, NULL, false);
 }

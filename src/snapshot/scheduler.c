@@ -190,9 +190,6 @@ tk_snapshot_begin_stream(XLogRecPtr position, uint64 next)
 	const TkDefinition *d = tk_pipeline->definition;
 	ListCell   *lc;
 
-	if (!tk_has_snapshots())
-		return;
-
 	/*
 	 * Rows of a pipeline that never had a slot came with a clone of its database.  With a slot that is made anew
 	 * transactions have been left out, so a snapshot under way begins again.  No request may stay, because it
@@ -221,7 +218,7 @@ tk_snapshot_accept(void)
 	const TkDefinition *d = tk_pipeline->definition;
 	ListCell   *lc;
 
-	if (stream_begun || !tk_has_snapshots())
+	if (stream_begun)
 		return;
 	(void) tk_carry_out_requests(d, InvalidOid);
 
@@ -276,38 +273,36 @@ can_list_commits(void)
 void
 tk_snapshot_load(XLogRecPtr start)
 {
+	const TkDefinition *d = tk_pipeline->definition;
+	List	   *unfinished;
+
 	context = AllocSetContextCreate(tk_pipeline->context, "transactional_kafka snapshot", ALLOCSET_DEFAULT_SIZES);
 	start = Max(start, MyReplicationSlot->data.confirmed_flush);
 	tk_transaction_begin();
 	pg_atomic_write_u32(&tk_pipeline->entry->copied_table, 0);
-	if (tk_has_snapshots())
+	unfinished = list_tables(tk_load_unfinished_snapshots(d), false);
+	tk_find_request_file();
+	tk_load_sent_events(list_concat(unfinished, tk_locked_request_tables(d)), start);
+
+	/* If a session has locked the definition, finish_tables() and begin_tables() do this later. */
+	if (finish_snapshots(tk_current_checkpoint->copied.number, true))
 	{
-		const TkDefinition *d = tk_pipeline->definition;
-		List	   *unfinished = list_tables(tk_load_unfinished_snapshots(d), false);
-
-		tk_find_request_file();
-		tk_load_sent_events(list_concat(unfinished, tk_locked_request_tables(d)), start);
-
-		/* If a session has locked the definition, finish_tables() and begin_tables() do this later. */
-		if (finish_snapshots(tk_current_checkpoint->copied.number, true))
-		{
-			/* From here on the records of a table that has moved are those of its new options. */
-			if (can_list_commits())
-				tk_prepare_snapshots(TK_SNAPSHOT_MOVED, start);
-			tk_begin_prepared_snapshots();
-		}
-		else
-			finishing.newest.number = tk_current_checkpoint->copied.number;
-		load_tables();
-		tk_snapshot_note_ending();
+		/* From here on the records of a table that has moved are those of its new options. */
+		if (can_list_commits())
+			tk_prepare_snapshots(TK_SNAPSHOT_MOVED, start);
+		tk_begin_prepared_snapshots();
 	}
+	else
+		finishing.newest.number = tk_current_checkpoint->copied.number;
+	load_tables();
+	tk_snapshot_note_ending();
 	commit_transaction();
 }
 
 void
 tk_snapshot_reload(const List *relids)
 {
-	if (context == NULL || !tk_has_snapshots())
+	if (context == NULL)
 		return;					/* tk_snapshot_load() reads the snapshots later */
 	tk_hold_back_at_gate(tk_tables_below(relids));
 	load_tables();
@@ -521,7 +516,7 @@ tk_snapshot_note_repeated(void)
 	if (tables == NIL)
 		return;
 	tk_transaction_begin();
-	foreach(lc, tk_has_snapshots() ? tables : NIL)
+	foreach(lc, tables)
 	{
 		if (tk_has_copy_request(tk_pipeline->definition, lfirst_oid(lc)))
 			continue;
@@ -578,16 +573,13 @@ look_for_tables(void)
 	}
 	begun = tk_thread_cpu_us();
 	tk_transaction_begin();
-	if (tk_has_snapshots())
-	{
-		tk_find_request_file();
-		any = take_requests();
-		any |= tk_pipeline->options->snapshot && request_missing();
+	tk_find_request_file();
+	any = take_requests();
+	any |= tk_pipeline->options->snapshot && request_missing();
 
-		/* A request may have been carried out before it was decoded, or withdrawn. */
-		if (tk_has_announced())
-			load_tables();
-	}
+	/* A request may have been carried out before it was decoded, or withdrawn. */
+	if (tk_has_announced())
+		load_tables();
 	commit_transaction();
 	seen = changes;
 	up_to_date = !any;

@@ -6,7 +6,7 @@
  * applies them.  An include list becomes a rule that omits all other columns.  So no rule lets a column pass: masks
  * still apply to the included columns, and a parent's name can't reveal a column of its child.
  *
- * An old catalog lacks that option, a very long rule is slow, and a rule also goes by the names of a table's ancestors.
+ * A very long rule is slow, and a rule also goes by the names of a table's ancestors.
  * Where that matters, the rules are resolved into options of today's tables, which keep later columns out.
  */
 #include "postgres.h"
@@ -14,7 +14,6 @@
 #include "access/relation.h"
 #include "catalog/pg_type.h"
 
-#include "server/catalog/dated_rules.h"
 #include "server/options/options.h"
 #include "server/pg_compat.h"
 #include "server/table/column_masks.h"
@@ -358,8 +357,6 @@ find_obstacle(const TkConnector *c, const List *rules)
 	const ListCell *lc;
 	ListCell   *ancestor;
 
-	if (!tk_remembers_rules())
-		return "That option needs version 1.5 of the extension. Run ALTER EXTENSION transactional_kafka UPDATE";
 	foreach(lc, rules)
 	{
 		if (strlen(((const Rule *) lfirst(lc))->pattern) > PATTERN_LENGTH_MAX)

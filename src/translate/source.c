@@ -173,7 +173,7 @@ ask_source(TkConnector *c)
 {
 	const TkSetting *database = tk_find_setting(c, "database.dbname");
 
-	if (!tk_can_ask_source() || !superuser())
+	if (!tk_has_relay() || !superuser())
 		return;
 	c->source = tk_run_relayed_step("SELECT kafka.relay_inspect_source($1, $2)", tk_take(c, "slot.name", "debezium"),
 									tk_take(c, "publication.name", "dbz_publication"), NULL);

@@ -65,7 +65,7 @@ find_definition(int32 pipeline_id)
 {
 	const TkDefinition *d = OidIsValid(tk_lock_catalog()) ? tk_definition_by_id(pipeline_id) : NULL;
 
-	return find_mode(d) != TK_AUTO_REPAIR_OFF && tk_remembers_kept_keys() ? d : NULL;
+	return find_mode(d) != TK_AUTO_REPAIR_OFF ? d : NULL;
 }
 
 static const TkDefinition *

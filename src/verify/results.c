@@ -16,7 +16,6 @@
 
 #include "protocol/pipeline.h"
 #include "server/catalog/kept_keys.h"
-#include "server/catalog/members.h"
 #include "server/catalog/warning_hints.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
@@ -145,21 +144,6 @@ explain_result(const TkComparison *c)
 	return reasons.len > 0 ? reasons.data : NULL;
 }
 
-/* Stores the columns that the catalog of version 1.2 lacks.  There only the reason tells the number of expired rows. */
-static void
-store_newer_columns(const TkComparison *c)
-{
-	static TkStatement update = {
-		"UPDATE kafka.verification SET expired = $3, automatic = $4 WHERE pipeline_id = $1 AND \"table\" = $2",
-		4, {INT4OID, OIDOID, INT8OID, BOOLOID}, NULL
-	};
-	Datum		values[] = {Int32GetDatum(c->request->pipeline_id), ObjectIdGetDatum(c->relid),
-	Int64GetDatum(tk_count_found(c, TK_FOUND_EXPIRED)), BoolGetDatum(c->request->automatic)};
-
-	if (get_attnum(tk_own_table("verification"), "expired") != InvalidAttrNumber)
-		(void) tk_execute(&update, values, c->no_verdict == NULL ? NULL : "  n ", false);
-}
-
 static void
 replace_row(const TkComparison *c)
 {
@@ -168,9 +152,9 @@ replace_row(const TkComparison *c)
 	};
 	static TkStatement insert = {
 		"INSERT INTO kafka.verification SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15::json, $16, "
-		"pg_catalog.clock_timestamp() FROM kafka.pipeline WHERE pipeline_id = $1",
-		16, {INT4OID, OIDOID, TEXTOID, TEXTOID, TEXTOID, INT8OID, INT8OID, INT8OID, INT8OID, INT8OID, INT8OID, INT8OID, INT8OID,
-		INT8OID, TEXTOID, TIMESTAMPTZOID}, NULL
+		"pg_catalog.clock_timestamp(), $17, $18 FROM kafka.pipeline WHERE pipeline_id = $1",
+		18, {INT4OID, OIDOID, TEXTOID, TEXTOID, TEXTOID, INT8OID, INT8OID, INT8OID, INT8OID, INT8OID, INT8OID, INT8OID, INT8OID,
+		INT8OID, TEXTOID, TIMESTAMPTZOID, INT8OID, BOOLOID}, NULL
 	};
 	const int64 *keys = c->found.keys;
 	const char *reason = explain_result(c);
@@ -186,17 +170,17 @@ replace_row(const TkComparison *c)
 		Int64GetDatum(keys[TK_FOUND_DIFFERENT]), Int64GetDatum(keys[TK_FOUND_UNSETTLED]),
 		Int64GetDatum(c->foreign_records), Int64GetDatum(c->damaged_records),
 		Int64GetDatum(c->repaired), Int64GetDatum(c->deleted),
-		CStringGetTextDatum(tk_format_examples(c)), TimestampTzGetDatum(c->started_at)
+		CStringGetTextDatum(tk_format_examples(c)), TimestampTzGetDatum(c->started_at),
+		Int64GetDatum(tk_count_found(c, TK_FOUND_EXPIRED)), BoolGetDatum(c->request->automatic)
 	};
 	char		nulls[] = {
 		' ', ' ', c->topic != NULL ? ' ' : 'n', ' ', reason != NULL ? ' ' : 'n',
-		judged, judged, judged, judged, judged, read, read, repairs, repairs, judged, ' '
+		judged, judged, judged, judged, judged, read, read, repairs, repairs, judged, ' ', judged, ' '
 	};
 
 	StaticAssertStmt(lengthof(values) == lengthof(nulls), "each value needs its flag");
 	(void) tk_execute(&forget, values, NULL, false);
 	(void) tk_execute(&insert, values, nulls, false);
-	store_newer_columns(c);
 }
 
 /*

@@ -22,7 +22,6 @@
 #include "utils/lsyscache.h"
 
 #include "protocol/pipeline.h"
-#include "server/catalog/members.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warnings.h"
 #include "server/failpoint.h"
@@ -94,7 +93,7 @@ tk_start_silent_comparisons(void)
 	List	   *pipelines = NIL;
 	ListCell   *lc;
 
-	if (tk_now_us() < earliest_us || !OidIsValid(tk_own_table(REQUESTS)))
+	if (tk_now_us() < earliest_us || !OidIsValid(tk_catalog_oid()))
 		return;
 	foreach(lc, tk_find_rows(REQUESTS, NULL))
 	{
@@ -142,8 +141,6 @@ tk_list_silent_comparisons(int32 pipeline_id, List **tried)
 	ListCell   *lc;
 
 	*tried = NIL;
-	if (!OidIsValid(tk_own_table(REQUESTS)))
-		return NIL;
 	foreach(lc, tk_find_rows(REQUESTS, TK_CELLS(TK_OF_PIPELINE(pipeline_id))))
 	{
 		Oid			relid = find_sent_table(pipeline_id, LEAF_OF(lfirst(lc)));

@@ -167,8 +167,7 @@ tk_describe_tenants(TkComparison *c, const TkKeyTag *own)
 
 	PushActiveSnapshot(GetTransactionSnapshot());
 	SPI_connect();
-	if (tk_remembers_names())
-		note_vacated_names(c, own);
+	note_vacated_names(c, own);
 	foreach(lc, tk_definitions_at_home())
 		apart = apart && (!tk_writes_to_our_cluster(lfirst(lc)) || note_present_tables(c, lfirst(lc), own));
 	SPI_finish();

@@ -19,7 +19,6 @@
 #include "protocol/committable.h"
 #include "protocol/control.h"
 #include "server/catalog/catalog.h"
-#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/takeover.h"
 #include "server/options/properties.h"
@@ -203,8 +202,7 @@ static void
 load_relayed(const TkDefinition *d, const TkState *state)
 {
 	static TkRelayed relayed;
-	const TkRow *heir = OidIsValid(tk_own_table("relay_heir")) ?
-	tk_find_row("relay_heir", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))) : NULL;
+	const TkRow *heir = tk_find_row("relay_heir", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id)));
 
 	pipeline.relayed = tk_is_replaceable() ? &relayed : NULL;
 	relayed.confirms = tk_confirms_kafka();

@@ -90,7 +90,7 @@ read_pending(void)
 	bool		pending;
 
 	tk_transaction_begin();
-	pending = tk_remembers_kept_keys() && is_pending_today();
+	pending = is_pending_today();
 	(void) tk_catalog_commit();
 	return pending;
 }

@@ -18,7 +18,6 @@
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
-#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/statement.h"
 #include "server/runtime/process.h"
@@ -32,7 +31,7 @@
 /* What a worker depends on besides its definition */
 typedef struct Surroundings
 {
-	const char *version;		/* of the extension; NULL: nothing is known */
+	bool		is_known;
 	int32		signing_key;	/* the newest one */
 	uint64		alterations;	/* only a commit raises this number */
 } Surroundings;
@@ -42,18 +41,11 @@ static Surroundings at_start;
 static Surroundings
 read_surroundings(void)
 {
-	static TkStatement select_version = {
-		"SELECT extversion FROM pg_catalog.pg_extension WHERE extname = 'transactional_kafka'", 0, {0}, NULL
-	};
-	Surroundings now = {.alterations = tk_pipeline->entry->alterations};
-	List	   *keys = OidIsValid(tk_own_table("produce_key")) ? tk_find_rows("produce_key", NULL) : NIL;
+	Surroundings now = {.is_known = true,.alterations = tk_pipeline->entry->alterations};
 	ListCell   *lc;
 
-	foreach(lc, keys)
+	foreach(lc, tk_find_rows("produce_key", NULL))
 		now.signing_key = Max(now.signing_key, DatumGetInt32(tk_get_value(lfirst(lc), "key_id")));
-	if (tk_execute(&select_version, NULL, NULL, false) > 0)
-		now.version = MemoryContextStrdup(tk_pipeline->context,
-										  SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1));
 	return now;
 }
 
@@ -63,7 +55,7 @@ tk_note_surroundings(void)
 {
 	at_start = read_surroundings();
 	if (tk_stop_wanted())
-		at_start.version = NULL;
+		at_start.is_known = false;
 }
 
 static bool
@@ -87,10 +79,8 @@ compare_surroundings(const TkDefinition *d)
 
 	if (!has_publications(d))
 		return "its publication was dropped";
-	if (at_start.version == NULL || now.version == NULL)
+	if (!at_start.is_known)
 		return NULL;
-	if (strcmp(now.version, at_start.version) != 0)
-		return psprintf("the extension was updated to version %s", now.version);
 	if (now.signing_key != at_start.signing_key)
 		return "there is a new signing key";
 	if (now.alterations != at_start.alterations || d->generation != tk_pipeline->definition->generation)

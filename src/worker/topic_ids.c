@@ -17,8 +17,6 @@
  * without a record too, because that may be the reason why they have none.
  *
  * Between these polls the thread asks only whether Kafka answers and where the partitions end, for blockages.c.
- *
- * A catalog before 1.3 has only the id.  The rest is then known for as long as the process runs.
  */
 #include "postgres.h"
 
@@ -36,7 +34,6 @@
 #include "protocol/outside.h"
 #include "protocol/patience.h"
 #include "protocol/watermarks.h"
-#include "server/catalog/members.h"
 #include "server/failpoint.h"
 #include "server/table/table_topic.h"
 #include "sql/tables/sent.h"
@@ -394,12 +391,6 @@ tk_learn_topic_ids(const char *const *topics, int n)
  * ----------------------------------------------------------------
  */
 
-static bool
-stores_only_ids(void)
-{
-	return get_attnum(tk_own_table("written_topic"), "partitions") == InvalidAttrNumber;
-}
-
 static void
 log_change(const WrittenTopic *topic, const char *change)
 {
@@ -410,11 +401,7 @@ log_change(const WrittenTopic *topic, const char *change)
 static void
 store_topic(WrittenTopic *topic)
 {
-	static TkStatement update_id = {
-		"UPDATE kafka.written_topic SET id = $3 WHERE pipeline_id = $1 AND topic = $2",
-		3, {INT4OID, TEXTOID, UUIDOID}, NULL
-	};
-	static TkStatement update_all = {
+	static TkStatement update = {
 		"UPDATE kafka.written_topic SET id = $3, partitions = $4, compacted = $5, cluster = $6 "
 		"WHERE pipeline_id = $1 AND topic = $2",
 		6, {INT4OID, TEXTOID, UUIDOID, INT4OID, BOOLOID, TEXTOID}, NULL
@@ -434,8 +421,7 @@ store_topic(WrittenTopic *topic)
 		log_change(topic, "has got \"delete\" in its cleanup.policy");
 	memset(&topic->change, 0, sizeof(topic->change));
 	if (topic->told)
-		(void) tk_execute(stores_only_ids() ? &update_id : &update_all, values,
-						  topic->cleanup == TK_CLEANUP_UNKNOWN ? "    n " : NULL, false);
+		(void) tk_execute(&update, values, topic->cleanup == TK_CLEANUP_UNKNOWN ? "    n " : NULL, false);
 }
 
 static void
@@ -582,18 +568,13 @@ tk_compare_topic_ids(TkRpc *connections)
 		"WHERE pipeline_id = $1 AND topic <> $2",
 		2, {INT4OID, TEXTOID}, NULL
 	};
-	static TkStatement load_ids = {
-		"SELECT topic, id, 0, NULL::pg_catalog.bool, ''::pg_catalog.text FROM kafka.written_topic "
-		"WHERE pipeline_id = $1 AND topic <> $2",
-		2, {INT4OID, TEXTOID}, NULL
-	};
 	Datum		values[2] = {Int32GetDatum(tk_pipeline->definition->pipeline_id)};
 	uint64		n;
 
 	rpc = connections;
 	tk_transaction_begin();
 	values[1] = CStringGetTextDatum(tk_pipeline->progress_topic);
-	n = tk_execute(stores_only_ids() ? &load_ids : &load, values, NULL, false);
+	n = tk_execute(&load, values, NULL, false);
 	for (uint64 row = 0; row < n; row++)
 	{
 		HeapTuple	tuple = SPI_tuptable->vals[row];

@@ -135,8 +135,8 @@ store_sticky(TkPipelineStateKind state, const char *reason, const char *hint, co
 	hint = MemoryContextStrdup(tk_pipeline->context, tk_complete_own_hint(propose_position(hint)));
 	tk_state_sticky(tk_pipeline->definition, tk_state_name(state), reason, hint);
 	if (change != NULL)
-		(void) tk_skipped_store(tk_pipeline->definition->pipeline_id, id, change,
-								tk_last_stop()->reason != NULL ? tk_last_stop()->reason : reason, true);
+		tk_skipped_store(tk_pipeline->definition->pipeline_id, id, change,
+						 tk_last_stop()->reason != NULL ? tk_last_stop()->reason : reason, true);
 	tk_transaction_commit();
 	return hint;
 }
@@ -149,9 +149,7 @@ static void
 store_refused(const char *change, const TkChangeId *id, const char *reason)
 {
 	tk_transaction_begin();
-	if (!tk_skipped_store(tk_pipeline->definition->pipeline_id, id, change, reason, false))
-		tk_state_sticky(tk_pipeline->definition, tk_state_name(TK_STATE_FAILED), reason,
-						tk_complete_own_hint("ALTER EXTENSION transactional_kafka UPDATE, then CALL kafka.resume()."));
+	tk_skipped_store(tk_pipeline->definition->pipeline_id, id, change, reason, false);
 	tk_transaction_commit();
 
 	/* There may be many such changes.  Finding one is no failure after which the launcher should wait longer. */

@@ -12,30 +12,23 @@
 #include "protocol/markers.h"
 #include "protocol/outside.h"
 #include "server/catalog/kept_keys.h"
-#include "server/catalog/members.h"
 #include "server/catalog/statement.h"
 #include "worker/topic_ids.h"
 #include "worker/used_topics.h"
 
-bool
+void
 tk_catalog_topics(const char ***topics, int *n, int64_t *checkpoint_id)
 {
 	static TkStatement select = {
 		"SELECT topic, checkpoint_id FROM kafka.written_topic WHERE pipeline_id = $1 ORDER BY topic", 1, {INT4OID}, NULL
 	};
 	Datum		id = Int32GetDatum(tk_pipeline->definition->pipeline_id);
-	bool		present;
 
-	*n = 0;
 	*checkpoint_id = 0;
 	tk_catalog_begin();
-	present = OidIsValid(tk_own_table("written_topic"));
-	if (present)
-	{
-		*n = (int) tk_execute(&select, &id, NULL, false);
-		MemoryContextSwitchTo(tk_pipeline->context);
-		*topics = palloc((size_t) *n * sizeof(char *));
-	}
+	*n = (int) tk_execute(&select, &id, NULL, false);
+	MemoryContextSwitchTo(tk_pipeline->context);
+	*topics = palloc((size_t) *n * sizeof(char *));
 	for (int i = 0; i < *n; i++)
 	{
 		int64		its = DatumGetInt64(tk_result_value(i, 2));
@@ -44,7 +37,6 @@ tk_catalog_topics(const char ***topics, int *n, int64_t *checkpoint_id)
 		*checkpoint_id = Max(*checkpoint_id, its);
 	}
 	tk_catalog_commit();
-	return present;
 }
 
 /* Runs a statement whose parameters are the pipeline, the topics and a checkpoint. */
@@ -83,7 +75,7 @@ store_first_offsets(const char *topic)
 		elements[i] = Int64GetDatum(offsets[i]);
 		used |= offsets[i] > 0;
 	}
-	if (!used || !tk_remembers_kept_keys())
+	if (!used)
 		return;
 	values[2] = PointerGetDatum(construct_array(elements, n, INT8OID, sizeof(int64), FLOAT8PASSBYVAL, TYPALIGN_DOUBLE));
 	(void) tk_execute(&update, values, NULL, false);

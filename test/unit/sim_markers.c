@@ -265,7 +265,7 @@ tk_watcher_answer(TkWatcher *w, int timeout_ms, const int64_t **epochs, TkKafkaE
  * ----------------------------------------------------------------
  */
 
-bool
+void
 tk_catalog_topics(const char ***topics, int *n, int64_t *checkpoint_id)
 {
 	*topics = tk_allocate(PARTITIONS * sizeof(char *));
@@ -274,7 +274,6 @@ tk_catalog_topics(const char ***topics, int *n, int64_t *checkpoint_id)
 		if (sim.catalog.topics[i])
 			(*topics)[(*n)++] = topic_names[i];
 	*checkpoint_id = sim.catalog.topics_for;
-	return !sim.old_catalog;
 }
 
 uint64_t

@@ -506,7 +506,6 @@ typedef struct Sim
 	bool		repeats_repair; /* see repeat_repair() */
 	bool		low_timeout_limit;	/* the broker's transaction.max.timeout.ms is the pipeline's timeout */
 	bool		odd_timeout;	/* an earlier version has left one in Kafka */
-	bool		old_catalog;	/* ALTER EXTENSION UPDATE is still to come */
 	bool		kerberos;		/* there are no connections of our own */
 	int			watermark_interval; /* ms; 0: the option is off */
 

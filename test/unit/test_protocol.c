@@ -174,9 +174,8 @@ make_markers_world(void)
 {
 	if (with_watermarks)
 		sim.watermark_interval = chance(500) ? 200 : 1000;
-	sim.kerberos = chance(100) && !with_watermarks;
-	sim.old_catalog = chance(250) && !with_watermarks;
-	sim.omits_markers = !sim.kerberos && !sim.old_catalog && chance(600);
+	sim.kerberos = chance(300) && !with_watermarks;
+	sim.omits_markers = !sim.kerberos && chance(600);
 	sim.low_timeout_limit = chance(300);
 	if (sim.omits_markers && chance(700))
 		sim.offline_at_marker = chance(500) ? 30 : 200;
@@ -213,7 +212,7 @@ make_special_world(uint64_t seed)
 				schedule_fault(EVENT_FAULT, FAULT_STOP, between(sim.now, sim.calm_at));
 			break;
 		case 4:					/* repairs whose requests come late, and whose transactions time out */
-			sim.kerberos = sim.old_catalog = sim.standby = false;
+			sim.kerberos = sim.standby = false;
 			sim.omits_markers = sim.low_timeout_limit = true;
 			sim.repeats_repair = true;
 			sim.offline_at_marker = 300;

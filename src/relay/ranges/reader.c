@@ -13,7 +13,6 @@
 #include "relay/ranges/reader.h"
 #include "relay/source.h"
 #include "relay/watch.h"
-#include "server/catalog/members.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/process.h"
 #include "server/runtime/read_rate.h"
@@ -221,8 +220,7 @@ static void
 void_cursors(const TkRead *read)
 {
 	(void) tk_relay_query(MARK_CURSORS("relay_range"), TK_ARGS(read->doubt->copy_oid, read->plan));
-	if (OidIsValid(tk_own_table("relay_supply")))
-		(void) tk_relay_query(MARK_CURSORS("relay_supply"), TK_ARGS(read->doubt->copy_oid, read->plan));
+	(void) tk_relay_query(MARK_CURSORS("relay_supply"), TK_ARGS(read->doubt->copy_oid, read->plan));
 }
 
 /* A first data exception counts as DDL in the way: the value may be an enum label that the stream has yet to bring. */

@@ -20,7 +20,7 @@
 
 /*
  * SQL for the new sizes (../receiver/sizes.sql) after the step $1 with the request $2 was too large.  The wide rows may
- * be at its end, so the next eight reads get an eighth of its rows each.  It is in C for catalogs of version 1.5.
+ * be at its end, so the next eight reads get an eighth of its rows each.
  */
 #define TK_SHRUNK_SIZES "jsonb_build_object($1, ($2::jsonb ->> 'limit')::integer / 8 + 1, 'small ' || $1, 8)"
 

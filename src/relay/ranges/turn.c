@@ -23,7 +23,6 @@
 #include "relay/ranges/turn.h"
 #include "relay/source.h"
 #include "relay/watch.h"
-#include "server/catalog/members.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
 #include "server/runtime/clock.h"
@@ -77,7 +76,7 @@ tk_begin_ranges(void)
 bool
 tk_has_ranges(const TkRelay *relay)
 {
-	if (!has_functions && OidIsValid(tk_own_table("relay_range")))
+	if (!has_functions)
 		has_functions = tk_ask_source(tk_control, relay, "SELECT WHERE to_regproc('kafka_relay_NAME.plan_read') "
 									  "IS NOT NULL", TK_NO_ARGS).nrows > 0;
 	return has_functions;

@@ -16,7 +16,6 @@
 #include "relay/source.h"
 #include "relay/supply/automatic.h"
 #include "relay/watch.h"
-#include "server/catalog/members.h"
 #include "server/failpoint.h"
 #include "server/runtime/clock.h"
 #include "server/subtransaction.h"
@@ -48,22 +47,9 @@ static int64 recheck_us = 0;
 static bool has_changed = false;
 
 bool
-tk_knows_auto(void)
-{
-	return get_attnum(tk_own_table("relay_table"), "is_automatic") != InvalidAttrNumber;
-}
-
-bool
 tk_stores_automatically(void)
 {
-	return tk_knows_auto() &&
-		tk_relay_query("SELECT FROM kafka.relay WHERE kafka.relay_is_auto(store)", TK_NO_ARGS).nrows > 0;
-}
-
-const char *
-tk_format_awaits_mode(void)
-{
-	return tk_knows_auto() ? "(t.is_automatic AND kafka.relay_awaits_mode(t))" : "false";
+	return tk_relay_query("SELECT FROM kafka.relay WHERE kafka.relay_is_auto(store)", TK_NO_ARGS).nrows > 0;
 }
 
 static const char *

@@ -9,12 +9,11 @@
 
 #include "relay/definition.h"
 
-/* Does the catalog know "auto", as it does from version 1.7 on?  Does the relay's option have that value? */
-extern bool tk_knows_auto(void);
+/* Has the relay's option "store" the value "auto"? */
 extern bool tk_stores_automatically(void);
 
-/* Returns a condition on kafka.relay_table t: the table's mode may be about to change. */
-extern const char *tk_format_awaits_mode(void);
+/* A condition on kafka.relay_table t: the table's mode may be about to change. */
+#define TK_AWAITS_MODE "(t.is_automatic AND kafka.relay_awaits_mode(t))"
 
 /* Measures the tables that have a new description, and chooses the stored tables.  Commits. */
 extern void tk_choose_stored(const TkRelay *relay);

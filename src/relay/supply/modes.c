@@ -4,8 +4,6 @@
  *
  * is_stored is what the option "store" wants.  The other three columns together are the mode, which follows that wish
  * in steps (../README).  The constraint relay_table_mode refuses all combinations that are no mode.
- *
- * The writer is in C, because the supervisor also changes modes in the catalog of 1.6, which lacks the SQL function.
  */
 #include "postgres.h"
 

@@ -15,7 +15,7 @@ typedef enum TkCopyMode
 	TK_MODE_FILLING				/* the source supplies the rows until the copy has them all */
 } TkCopyMode;
 
-/* Needs a transaction, and the catalog of version 1.6 or later. */
+/* Needs a transaction. */
 extern void tk_set_copy_mode(Oid copy, TkCopyMode mode);
 
 #endif							/* TK_RELAY_SUPPLY_MODES_H */

@@ -224,7 +224,7 @@ settle_group(const TkRelay *relay, const List *doubts)
 bool
 tk_settle_unstored_doubts(const TkRelay *relay)
 {
-	List	   *doubts = tk_list_readable(relay, psprintf("NOT %s AND " IS_DUE, tk_format_awaits_mode()));
+	List	   *doubts = tk_list_readable(relay, "NOT " TK_AWAITS_MODE " AND " IS_DUE);
 
 	if (doubts != NIL)
 		settle_group(relay, doubts);

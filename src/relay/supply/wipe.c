@@ -28,16 +28,16 @@
 bool
 tk_is_wiped(const char *table)
 {
-	Oid			relid = tk_own_table(table);
+	Oid			relid = tk_require_own_table(table);
 
-	return !OidIsValid(relid) ||
-		DatumGetInt64(DirectFunctionCall2(pg_relation_size, ObjectIdGetDatum(relid), CStringGetTextDatum("main"))) == 0;
+	return DatumGetInt64(DirectFunctionCall2(pg_relation_size, ObjectIdGetDatum(relid),
+											 CStringGetTextDatum("main"))) == 0;
 }
 
 void
 tk_wipe_if_empty(const char *table)
 {
-	Oid			relid = tk_own_table(table);
+	Oid			relid = tk_require_own_table(table);
 	Relation	rel = table_open(relid, AccessShareLock);
 	Oid			heap = InvalidOid;
 

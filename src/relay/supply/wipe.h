@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-/* Has kafka.<table> an empty file, or does the catalog lack that table? */
+/* Has kafka.<table> an empty file? */
 extern bool tk_is_wiped(const char *table);
 
 /* Gives kafka.<table> a new file, unless the table has rows or another process has locked it. */

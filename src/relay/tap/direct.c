@@ -314,7 +314,7 @@ tk_apply_directly(const TkStreamedTable *table, char kind, StringInfoData body, 
 	tk_join_transaction();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	outcome = try_change(table, kind, body, is_quiet);
-	if ((outcome == LACKS_INDEX || strangers > STRANGERS_MAX) && tk_follows_relations())
+	if (outcome == LACKS_INDEX || strangers > STRANGERS_MAX)
 	{
 		(void) tk_relay_query("SELECT kafka.relay_hash_rows($1::oid)", TK_ARGS(psprintf("%u", table->copy)));
 		strangers = 0;

@@ -181,17 +181,6 @@ tk_relation_as_json(StringInfoData body, const Bitmapset *nullable)
 	return json->data;
 }
 
-/* ALTER EXTENSION UPDATE doesn't restart the worker. */
-bool
-tk_follows_relations(void)
-{
-	static bool follows = false;
-
-	if (!follows)
-		follows = strcmp(tk_require_relay(tk_tapped_relay->name)->version, "1.4") != 0;
-	return follows;
-}
-
 void
 tk_follow_relation(StringInfoData message, const Bitmapset *nullable)
 {
@@ -200,8 +189,7 @@ tk_follow_relation(StringInfoData message, const Bitmapset *nullable)
 	const char *catalog;
 	uint64		hash;
 
-	if (!tk_follows_relations() ||
-		tk_relay_query("SELECT WHERE kafka.relay_trusts_relation($1::jsonb)", TK_ARGS(relation)).nrows > 0)
+	if (tk_relay_query("SELECT WHERE kafka.relay_trusts_relation($1::jsonb)", TK_ARGS(relation)).nrows > 0)
 		return;
 	hash = hash_table_state(unchanged->id, relation);
 	if (hash != 0 && hash == unchanged->hash)

@@ -16,9 +16,6 @@
  */
 extern void tk_follow_relation(StringInfoData message, const Bitmapset *nullable);
 
-/* A catalog of version 1.4 can't, and then the function above does nothing. */
-extern bool tk_follows_relations(void);
-
 /* That function may have connected to the source. */
 extern void tk_close_catalog_connection(void);
 

@@ -101,8 +101,9 @@ read_state(TkStreamedTable *table)
 		(!tk_is_verification(row) || DatumGetInt32(tk_get_value(row, "difference")) != TK_COPY_SAME);
 
 	/* PostgreSQL raises an error for a copy that is missing, and the next worker or the supervisor creates it. */
-	table->is_ignored = row == NULL ? tk_follows_relations() : get_rel_name(table->copy) != NULL &&
-		GetSubscriptionRelState(tk_tapped_relay->subscription, table->copy, &ignored) == SUBREL_STATE_UNKNOWN;
+	table->is_ignored = row == NULL ||
+		(get_rel_name(table->copy) != NULL &&
+		 GetSubscriptionRelState(tk_tapped_relay->subscription, table->copy, &ignored) == SUBREL_STATE_UNKNOWN);
 }
 
 static void
@@ -170,7 +171,7 @@ tk_get_streamed_table(LogicalRepRelId id)
 void
 tk_note_placeholder(TkStreamedTable *table)
 {
-	if (!table->is_unfilled || table->has_sent_placeholder || !tk_follows_relations())
+	if (!table->is_unfilled || table->has_sent_placeholder)
 		return;
 	(void) tk_relay_query("INSERT INTO kafka.relay_key VALUES ($1::oid, 'p', 0, '{}')",
 						  TK_ARGS(psprintf("%u", table->copy)));

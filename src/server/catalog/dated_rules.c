@@ -15,18 +15,11 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/dated_rules.h"
-#include "server/catalog/members.h"
 #include "server/options/dated_options.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
 
 #define PART_BYTES 900			/* fits into a row with the smallest block size */
-
-bool
-tk_remembers_rules(void)
-{
-	return OidIsValid(tk_own_table("dated_rules"));
-}
 
 void
 tk_store_dated_rules(const TkDefinition *d)
@@ -36,8 +29,6 @@ tk_store_dated_rules(const TkDefinition *d)
 	int			length = (int) strlen(json);
 	const TkRow *row;
 
-	if (!tk_remembers_rules())
-		return;
 	while ((row = tk_lock_row("dated_rules", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id)), LockTupleExclusive)) != NULL)
 		(void) tk_delete_row(row);
 	for (int start = 0; start < length; start += PART_BYTES)
@@ -67,7 +58,7 @@ tk_read_dated_rules(Oid table, int32 pipeline_id)
 	HeapTuple	tuple;
 	ListCell   *lc;
 
-	/* The change may be older than the update to version 1.5. */
+	/* Decoding sees the catalog of the change, and a backlog may be older than the table. */
 	if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table)))
 		return NIL;
 	rel = table_open(table, AccessShareLock);

@@ -9,9 +9,6 @@
 
 #include "server/catalog/catalog.h"
 
-/* Has the catalog that table?  It comes with version 1.5. */
-extern bool tk_remembers_rules(void);
-
 /* Stores the rules of a definition that is new, altered or restored.  The caller has locked the pipeline. */
 extern void tk_store_dated_rules(const TkDefinition *d);
 

@@ -22,7 +22,6 @@
 #include "utils/timestamp.h"
 
 #include "server/catalog/kept_keys.h"
-#include "server/catalog/members.h"
 #include "server/pg_compat.h"
 #include "server/table/sending.h"
 #include "server/table/table_topic.h"
@@ -45,12 +44,6 @@ typedef struct Share
 
 #define SHARE(...) ((Share) {__VA_ARGS__})
 
-bool
-tk_remembers_kept_keys(void)
-{
-	return !IsBinaryUpgrade && OidIsValid(tk_own_table("kept_keys"));
-}
-
 /* topic: NULL for the table's present one */
 static Share
 find_share(const TkDefinition *d, Oid table, const char *topic)
@@ -67,8 +60,6 @@ find_rows(const char *table, Share share)
 {
 	TkCell		tag = TK_CELL(share.tag ? "tag" : NULL, share.tag ? CStringGetTextDatum(share.tag) : 0);
 
-	if (!tk_remembers_kept_keys())
-		return NIL;
 	return tk_find_rows(table, TK_CELLS(TK_OF_PIPELINE(share.d->pipeline_id),
 										TK_CELL("topic", CStringGetTextDatum(share.topic)), tag));
 }
@@ -109,8 +100,6 @@ store_event(Share share, int causes, Oid table, XLogRecPtr lsn)
 {
 	ListCell   *lc;
 
-	if (!tk_remembers_kept_keys())
-		return;
 	share.tag = share.tag != NULL ? share.tag : TK_WHOLE_TOPIC;
 	foreach(lc, find_rows("kept_keys", share))
 	{
@@ -127,7 +116,7 @@ store_event(Share share, int causes, Oid table, XLogRecPtr lsn)
 void
 tk_keep_keys(const TkDefinition *d, Oid table, TkKeyLoss cause)
 {
-	if (cause != 0 && tk_remembers_kept_keys())
+	if (cause != 0)
 		store_event(find_share(d, table, NULL), (int) cause, table, GetXLogInsertRecPtr());
 }
 
@@ -186,8 +175,6 @@ tk_keep_keys_of_former_topics(const TkDefinition *d, const List *tables)
 	ListCell   *each;
 	ListCell   *lc;
 
-	if (!tk_remembers_kept_keys())
-		return;
 	foreach(lc, tk_published_oids(d))
 		taken = lappend(taken, makeString(pstrdup(find_share(d, lfirst_oid(lc), NULL).topic)));
 	foreach(each, tk_find_rows("written_topic", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))))
@@ -246,7 +233,7 @@ tk_store_written_tag(const TkDefinition *d, const char *topic, const char *tag, 
 
 	if (give_tags(rows, table))
 		store_event(SHARE(d, topic, tag), TK_LOSS_TABLE, table, GetXLogInsertRecPtr());
-	else if (rows == NIL && tk_remembers_kept_keys())
+	else if (rows == NIL)
 		tk_insert_row("written_tag",
 					  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
 							   TK_CELL("tag", CStringGetTextDatum(tag)), TK_CELL("table", ObjectIdGetDatum(table))));

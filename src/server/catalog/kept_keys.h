@@ -15,9 +15,6 @@
 /* Stands for all keys of a topic, in place of a tag */
 #define TK_WHOLE_TOPIC ""
 
-/* Has the extension been updated to version 1.3?  Otherwise nothing is remembered, and auto_repair does nothing. */
-extern bool tk_remembers_kept_keys(void);
-
 /* Stores the event of a warning, unless it is known to lose no rows.  The next function is for events without one. */
 extern void tk_keep_keys_of_warning(const TkDefinition *d, const TkWarning *warning);
 extern void tk_keep_keys(const TkDefinition *d, Oid table, TkKeyLoss cause);

@@ -13,15 +13,11 @@
 #include "server/catalog/removal.h"
 #include "server/runtime/entries.h"
 
-/* The catalogs of older versions lack some of the tables. */
 static void
 delete_rows(const char *const *tables, int n, int32 pipeline_id)
 {
 	for (int i = 0; i < n; i++)
-	{
-		if (OidIsValid(tk_own_table(tables[i])))
-			tk_utility(psprintf("DELETE FROM kafka.%s WHERE pipeline_id = %d", tables[i], pipeline_id));
-	}
+		tk_utility(psprintf("DELETE FROM kafka.%s WHERE pipeline_id = %d", tables[i], pipeline_id));
 }
 
 void
@@ -51,8 +47,7 @@ prune_written_topics(int32 pipeline_id)
 	};
 	Datum		id = Int32GetDatum(pipeline_id);
 
-	if (OidIsValid(tk_own_table("written_topic")))
-		(void) tk_execute(&prune, &id, NULL, false);
+	(void) tk_execute(&prune, &id, NULL, false);
 }
 
 void
@@ -78,8 +73,7 @@ tk_delete_foreign_state(int32 pipeline_id)
 	};
 
 	delete_rows(tables, lengthof(tables), pipeline_id);
-	if (OidIsValid(tk_own_table("warning")))
-		tk_utility(psprintf("DELETE FROM kafka.warning WHERE pipeline_id = %d AND kind <> 'table_gone'", pipeline_id));
+	tk_utility(psprintf("DELETE FROM kafka.warning WHERE pipeline_id = %d AND kind <> 'table_gone'", pipeline_id));
 }
 
 void

@@ -47,6 +47,12 @@ typedef struct TkRow
 extern List *tk_find_rows(const char *table, const TkCell *keys);
 extern TkRow *tk_find_row(const char *table, const TkCell *keys);
 
+/*
+ * Tells a caller without a pipeline whether it may read kafka.<table>.  Hooks also run without the extension, before
+ * its update, and while its script or pg_upgrade creates the tables.
+ */
+extern bool tk_may_read_table(const char *table);
+
 /* Lets the functions below read a row of a query's result. */
 extern TkRow *tk_make_row(HeapTuple tuple, TupleDesc columns);
 

@@ -199,8 +199,6 @@ tk_locked_request_tables(const TkDefinition *d)
 	};
 	Datum		value = Int32GetDatum(d->pipeline_id);
 
-	if (!tk_stores_all_bounds())
-		return NIL;
 	(void) tk_execute(&find, &value, NULL, false);
 	return tk_result_oids();
 }
@@ -226,7 +224,7 @@ tk_renew_own_requests(const TkDefinition *d, Oid relid)
 {
 	ListCell   *lc;
 
-	foreach(lc, tk_stores_all_bounds() ? find_requests(d, relid) : NIL)
+	foreach(lc, find_requests(d, relid))
 	{
 		const TkRow *request = (const TkRow *) lfirst(lc);
 		TkPublishers publishers;
@@ -239,16 +237,9 @@ tk_renew_own_requests(const TkDefinition *d, Oid relid)
 }
 
 /* Requests with bounds come first, and of these the newest last.  All others ask for more rows, so they must win. */
-#define TAKE(bounds, condition, order) \
+#define TAKE(condition) \
 	"WITH r AS (DELETE FROM kafka.copy_request WHERE pipeline_id = $1 " condition " RETURNING *) " \
-	"SELECT \"table\", kind" bounds " FROM r" order
-
-/* A statement for the table of version 1.1, and one for that of today */
-#define TAKES(condition) { \
-	{TAKE("", condition, ""), 2, {INT4OID, OIDOID}, NULL}, \
-	{TAKE(", " TK_BOUNDS_COLUMNS ", fixed_at", condition, " ORDER BY locked_at NULLS LAST"), \
-		2, {INT4OID, OIDOID}, NULL} \
-}
+	"SELECT \"table\", kind, " TK_BOUNDS_COLUMNS ", fixed_at FROM r ORDER BY locked_at NULLS LAST"
 
 /*
  * The bounds hold only if nothing else has published the table since.  One that was empty needs no snapshot even if it
@@ -290,10 +281,10 @@ carry_out(const TkDefinition *d, Oid relid, const char *kind, TkSnapshotEvent *e
 List *
 tk_carry_out_requests(const TkDefinition *d, Oid relid)
 {
-	static TkStatement take_all[2] = TAKES("");
-	static TkStatement take_one[2] = TAKES("AND \"table\" = $2");
+	static TkStatement take_all = {TAKE(""), 2, {INT4OID, OIDOID}, NULL};
+	static TkStatement take_one = {TAKE("AND \"table\" = $2"), 2, {INT4OID, OIDOID}, NULL};
 	Datum		values[2] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(relid)};
-	uint64		n = tk_execute(&(OidIsValid(relid) ? take_one : take_all)[tk_stores_all_bounds()], values, NULL, false);
+	uint64		n = tk_execute(OidIsValid(relid) ? &take_one : &take_all, values, NULL, false);
 	SPITupleTable *taken = SPI_tuptable;
 	List	   *tables = NIL;
 

@@ -35,7 +35,7 @@ extern void tk_request_copy(const TkDefinition *d, Oid relid, TkRepetition repet
 #define TK_REQUEST_FORGET "forget"
 extern void tk_request_later(const TkDefinition *d, const List *relids, const char *kind, TkRepetition repetition);
 
-/* Asks for an event TK_ON_JOIN_LOCKED.  Needs tk_stores_all_bounds(). */
+/* Asks for an event TK_ON_JOIN_LOCKED. */
 extern void tk_request_locked(const TkDefinition *d, Oid relid, const TkSnapshotEvent *event);
 
 /* More operations are published since this transaction has made such a request, and nobody has written to the table. */

@@ -2,8 +2,7 @@
  * snapshot_state.c
  *	  The only writer of kafka.snapshot.
  *
- * A row has no column for its state, because this library also runs on the table of version 1.1.  The state is the
- * pattern of its nulls, and only this file and the view kafka.stat_progress_snapshots know that:
+ * A row's state is the pattern of its nulls, and only this file and the view kafka.stat_progress_snapshots know that:
  *
  *				  finished_at	existing	joined	number	began_at
  *	  REQUESTED	  null			null		null
@@ -12,9 +11,6 @@
  *	  READY		  null			set					null	set
  *	  COPYING	  null			set					set
  *	  DONE		  set
- *
- * That table lacks last_row, repetition and cancelled.  Without the first two a snapshot may send more rows, and isn't
- * counted.
  */
 #include "postgres.h"
 
@@ -26,37 +22,11 @@
 #include "utils/timestamp.h"
 #include "utils/xid8.h"
 
-#include "server/catalog/members.h"
 #include "server/catalog/snapshot_state.h"
 #include "server/catalog/statement.h"
 
-/* Version 1.1 has given a snapshot that ended without a set this empty one. */
+/* A snapshot that has ended without a set gets this empty one. */
 #define NO_TRANSACTIONS "1:1:"
-
-#define OLD_BOUNDS_COLUMNS "existing, joined, filenode, attached"
-
-/* $4: its set is fixed; $5: that was so before; $6: it is finished; $14: since when it is fixed */
-#define STORE(columns, values, updates) \
-	"INSERT INTO kafka.snapshot AS s (pipeline_id, \"table\", number, began_at, finished_at, " columns ") " \
-	"VALUES ($1, $2, $3, CASE WHEN $4 THEN $14 END, CASE WHEN $6 THEN pg_catalog.now() END, " \
-	"$7::pg_catalog.pg_snapshot, $8, $9, $10" values ") ON CONFLICT (pipeline_id, \"table\") DO UPDATE " \
-	"SET number = $3, began_at = CASE WHEN $5 AND s.began_at IS NOT NULL THEN s.began_at ELSE excluded.began_at END, " \
-	"finished_at = CASE WHEN $6 THEN coalesce(s.finished_at, excluded.finished_at) END, " \
-	"existing = excluded.existing, joined = $8, filenode = $9, attached = $10" updates
-
-#define STORE_TYPES 14, {INT4OID, OIDOID, INT8OID, BOOLOID, BOOLOID, BOOLOID, TK_BOUNDS_TYPES, BOOLOID, TIMESTAMPTZOID}
-
-bool
-tk_has_snapshots(void)
-{
-	return OidIsValid(tk_own_table("snapshot")) && OidIsValid(tk_own_table("copy_request"));
-}
-
-bool
-tk_stores_all_bounds(void)
-{
-	return get_attnum(tk_own_table("snapshot"), "last_row") != InvalidAttrNumber;
-}
 
 TkRepetition
 tk_read_bounds(const TkRow *row, TkSnapshotBounds *bounds)
@@ -177,11 +147,17 @@ tk_last_snapshot_number(const TkDefinition *d)
 static void
 store_snapshot(const TkDefinition *d, const TkSnapshot *snapshot, bool keeps_begin, TimestampTz fixed_at)
 {
-	static TkStatement store[2] = {
-		{STORE(OLD_BOUNDS_COLUMNS, "", ""), STORE_TYPES, NULL},
-		{STORE(TK_BOUNDS_COLUMNS ", cancelled", ", $11, $12, $13",
-			   ", last_row = $11, repetition = $12, cancelled = $13"),
-		STORE_TYPES, NULL}
+	/* $4: its set is fixed; $5: that was so before; $6: it is finished; $14: since when it is fixed */
+	static TkStatement store = {
+		"INSERT INTO kafka.snapshot AS s (pipeline_id, \"table\", number, began_at, finished_at, " TK_BOUNDS_COLUMNS
+		", cancelled) VALUES ($1, $2, $3, CASE WHEN $4 THEN $14 END, CASE WHEN $6 THEN pg_catalog.now() END, "
+		"$7::pg_catalog.pg_snapshot, $8, $9, $10, $11, $12, $13) ON CONFLICT (pipeline_id, \"table\") DO UPDATE "
+		"SET number = $3, "
+		"began_at = CASE WHEN $5 AND s.began_at IS NOT NULL THEN s.began_at ELSE excluded.began_at END, "
+		"finished_at = CASE WHEN $6 THEN coalesce(s.finished_at, excluded.finished_at) END, "
+		"existing = excluded.existing, joined = $8, filenode = $9, attached = $10, last_row = $11, repetition = $12, "
+		"cancelled = $13",
+		14, {INT4OID, OIDOID, INT8OID, BOOLOID, BOOLOID, BOOLOID, TK_BOUNDS_TYPES, BOOLOID, TIMESTAMPTZOID}, NULL
 	};
 	TkSnapshotBounds bounds = snapshot->bounds;
 	Datum		values[14] = {
@@ -195,7 +171,7 @@ store_snapshot(const TkDefinition *d, const TkSnapshot *snapshot, bool keeps_beg
 	if (snapshot->state == TK_SNAPSHOT_DONE && bounds.set == NULL)
 		bounds.set = NO_TRANSACTIONS;
 	tk_write_bounds(&bounds, snapshot->repetition, values + 6, nulls + 6);
-	(void) tk_execute(&store[tk_stores_all_bounds()], values, nulls, false);
+	(void) tk_execute(&store, values, nulls, false);
 }
 
 static void

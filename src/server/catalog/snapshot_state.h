@@ -2,7 +2,7 @@
  * snapshot_state.h
  *	  Reads and writes kafka.snapshot.  No other file writes to it.
  *
- * All functions need SPI, and the extension's version 1.1 or later.
+ * All functions need SPI.
  */
 #ifndef TK_SNAPSHOT_STATE_H
 #define TK_SNAPSHOT_STATE_H
@@ -13,10 +13,6 @@
 
 #include "server/catalog/catalog.h"
 #include "server/catalog/snapshot_rules.h"
-
-/* Tell whether the extension's version has snapshots (1.1), and room for all of their bounds and reasons (1.2). */
-extern bool tk_has_snapshots(void);
-extern bool tk_stores_all_bounds(void);
 
 /* Returns the table's snapshot, which may have the state NONE. */
 extern TkSnapshot *tk_load_snapshot(const TkDefinition *d, Oid relid);

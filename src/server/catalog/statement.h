@@ -43,7 +43,7 @@ typedef struct TkStatement
 {
 	const char *sql;
 	int			nargs;
-	Oid			types[16];
+	Oid			types[18];
 	struct _SPI_plan *plan;		/* made at the first use */
 } TkStatement;
 

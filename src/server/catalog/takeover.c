@@ -109,8 +109,8 @@ tk_load_takeover(int32 pipeline_id)
 	Datum		id = Int32GetDatum(pipeline_id);
 	TkTakeover *takeover;
 
-	loaded.table = tk_own_table("takeover");
-	if (!OidIsValid(loaded.table) || tk_execute(&find, &id, NULL, false) == 0)
+	loaded.table = tk_require_own_table("takeover");
+	if (tk_execute(&find, &id, NULL, false) == 0)
 		return NULL;
 	MemoryContextSwitchTo(caller);
 	takeover = palloc(sizeof(TkTakeover));
@@ -129,8 +129,7 @@ tk_load_takeover(int32 pipeline_id)
 bool
 tk_awaits_offset(int32 pipeline_id)
 {
-	const TkRow *row = OidIsValid(tk_own_table("takeover")) ?
-	tk_find_row("takeover", TK_CELLS(TK_OF_PIPELINE(pipeline_id))) : NULL;
+	const TkRow *row = tk_find_row("takeover", TK_CELLS(TK_OF_PIPELINE(pipeline_id)));
 
 	return row != NULL && XLogRecPtrIsInvalid(DatumGetLSN(tk_get_value(row, "start_lsn")));
 }

@@ -26,10 +26,7 @@ typedef struct TkUnfinished
 	List	   *outdated;		/* it says so, but they have a new snapshot or have left */
 } TkUnfinished;
 
-/*
- * Reads what is committed now, at any isolation level.  It needs SPI, the right to read the extension's tables, and the
- * extension's version 1.2.
- */
+/* Reads what is committed now, at any isolation level.  It needs SPI, and the right to read the extension's tables. */
 extern TkUnfinished tk_find_unfinished(const TkDefinition *d, const TkPipelineOptions *options);
 
 #endif							/* TK_UNFINISHED_H */

@@ -113,14 +113,11 @@ propose_rows(const Subject *s, TkAdvice *advice)
 					s->kind == TK_WARNING_REWRITTEN ? ", and all rows that the topic lacks, such as expired ones" : "");
 }
 
-/*
- * No warning is settled while rows have expired, and after most kinds kafka.repair() sends these by itself.  The
- * catalog of version 1.2 lacks the procedure that always does.
- */
+/* No warning is settled while rows have expired, and after most kinds kafka.repair() sends these by itself. */
 static const char *
 propose_deletes(const Subject *s, TkAdvice *advice)
 {
-	bool		expired_too = (TK_WARNING_BIT(s->kind) & TK_WARNINGS_OF_KEYS_ONLY) != 0 && tk_remembers_kept_keys();
+	bool		expired_too = (TK_WARNING_BIT(s->kind) & TK_WARNINGS_OF_KEYS_ONLY) != 0;
 	const char *hint;
 
 	if (!s->is_comparable)

@@ -14,7 +14,6 @@
 #include "utils/timestamp.h"
 
 #include "server/catalog/journal.h"
-#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/warning_messages.h"
 
@@ -103,7 +102,7 @@ tk_load_traits(const TkRow *warning)
 		(strstr(hint, TK_NEEDS_KEY) != NULL || strstr(hint, TK_STORING_HINT) != NULL ? TK_TRAIT_KEYLESS_HINT : 0);
 }
 
-/* Takes over what the newest row says now.  The catalogs of versions 1.0 and 1.1 store no warnings. */
+/* Takes over what the newest row says now.  The transaction may have dropped the extension. */
 static bool
 is_stored(Message *message)
 {
@@ -111,7 +110,7 @@ is_stored(Message *message)
 	const TkRow *pipeline;
 	ListCell   *lc;
 
-	if (!OidIsValid(tk_own_table("warning")))
+	if (!OidIsValid(tk_catalog_oid()))
 		return true;
 	foreach(lc, tk_find_warnings(message->pipeline_id, message->table, message->kind))
 	{

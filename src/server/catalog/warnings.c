@@ -25,7 +25,6 @@
 
 #include "server/catalog/journal.h"
 #include "server/catalog/kept_keys.h"
-#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/warning_hints.h"
 #include "server/catalog/warning_messages.h"
@@ -60,12 +59,6 @@ void
 tk_recount_warnings_at_commit(void)
 {
 	count_changes = true;
-}
-
-static bool
-has_catalog(void)
-{
-	return !IsBinaryUpgrade && OidIsValid(tk_own_table("warning"));
 }
 
 static Datum
@@ -113,7 +106,7 @@ wake_auto_repair(const TkDefinition *d)
 static void
 remove_rows(TkStatement *statement, Datum *values)
 {
-	if (has_catalog() && tk_execute(statement, values, NULL, false) > 0)
+	if (tk_execute(statement, values, NULL, false) > 0)
 		count_changes = true;
 }
 
@@ -127,7 +120,7 @@ List *
 tk_list_warnings(const TkDefinition *d, const char *column, Oid relid, uint64 kinds)
 {
 	const TkCell *keys = TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL(column, ObjectIdGetDatum(relid)));
-	List	   *rows = has_catalog() ? tk_find_rows("warning", keys) : NIL;
+	List	   *rows = tk_find_rows("warning", keys);
 	ListCell   *lc;
 
 	foreach(lc, rows)
@@ -210,7 +203,7 @@ tk_store_warning(const TkDefinition *d, const TkWarning *warning)
 {
 	Datum		table = ObjectIdGetDatum(warning->table);
 	Datum		kind = CStringGetTextDatum(tk_warning_name(warning->kind));
-	List	   *members = has_catalog() ? list_members(d, warning) : NIL;
+	List	   *members = list_members(d, warning);
 	TimestampTz now;
 	TimestampTz since;
 	const TkRow *known;
@@ -317,7 +310,7 @@ tk_has_later_warning(const TkDefinition *d, Oid leaf, const char *set)
 	};
 	Datum		values[3] = {Int32GetDatum(d->pipeline_id), ObjectIdGetDatum(leaf), CStringGetTextDatum(set)};
 
-	return has_catalog() && tk_execute(&find, values, NULL, false) > 0;
+	return tk_execute(&find, values, NULL, false) > 0;
 }
 
 /* The condition for the warnings of table $2 that a verification settles; describe_verifiable() gives $3 to $5. */
@@ -424,8 +417,7 @@ tk_withdraw_warnings(const TkDefinition *d, Oid table, uint64 kinds, const List 
 bool
 tk_has_warnings(const TkDefinition *d, Oid table)
 {
-	return has_catalog() &&
-		tk_find_row("warning", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(table))));
+	return tk_find_row("warning", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(table))));
 }
 
 bool
@@ -442,7 +434,7 @@ find_rows_of_stale_keys(const TkDefinition *d, Oid table)
 	bool		parent = get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE || tk_may_have_children(table);
 	List	   *rows = parent ? NIL : tk_list_warnings(d, "table", table, kinds);
 
-	for (int kind = 0; parent && has_catalog() && kind < TK_NUM_WARNING_KINDS; kind++)
+	for (int kind = 0; parent && kind < TK_NUM_WARNING_KINDS; kind++)
 	{
 		if ((kinds & TK_WARNING_BIT(kind)) != 0)
 			rows = list_concat(rows, tk_find_warnings(d->pipeline_id, table, (TkWarningKind) kind));

@@ -3,7 +3,7 @@
  *	  Says that a topic may differ from its table, and keeps that in kafka.warnings until it is settled.
  *
  * All functions need SPI, and a privileged section or a worker.  They work in the caller's transaction, and never wait for
- * another one.  With the catalog of version 1.0 or 1.1 there is only the WARNING.
+ * another one.
  */
 #ifndef TK_WARNINGS_H
 #define TK_WARNINGS_H
@@ -66,7 +66,7 @@ extern const char *tk_find_hint_of_stale_keys(const TkDefinition *d, Oid table);
  */
 extern void tk_withdraw_warnings(const TkDefinition *d, Oid table, uint64 kinds, const List *members);
 
-/* Returns the rows of these kinds whose column "table" or "member" has this OID.  NIL before version 1.2. */
+/* Returns the rows of these kinds whose column "table" or "member" has this OID. */
 #define TK_ALL_WARNINGS PG_UINT64_MAX
 extern List *tk_list_warnings(const TkDefinition *d, const char *column, Oid relid, uint64 kinds);
 

@@ -149,7 +149,7 @@ read_holders(void)
 	{
 		Relation	rel = table_open(catalog, AccessShareLock);
 
-		/* Before the update to version 1.1 the table was no catalog. */
+		/* A change in the backlog may be from version 1.0, where the table was no catalog. */
 		if (!HistoricSnapshotActive() || RelationIsAccessibleInLogicalDecoding(rel))
 			scan_rows(&holders, rel);
 		table_close(rel, AccessShareLock);

@@ -235,7 +235,7 @@ tk_load_copies(int32 pipeline_id, const List *entries)
 	MemoryContext caller;
 	const ListCell *lc;
 
-	if (!OidIsValid(tk_own_table("relay")) || tk_find_row("relay", NULL) == NULL)
+	if (!tk_has_relay())
 		return;
 	if (control.hcxt == NULL)
 		control.hcxt = AllocSetContextCreate(TopMemoryContext, "transactional_kafka copies", ALLOCSET_DEFAULT_SIZES);

@@ -18,7 +18,6 @@
 #include "utils/builtins.h"
 #include "utils/jsonb.h"
 
-#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/statement.h"
 #include "server/oids.h"
@@ -27,11 +26,11 @@
 TkNotesState (*tk_relay_notes_hook) (int64 since_us) = NULL;
 uint32		(*tk_relay_accepted_hook) (void) = NULL;
 
-/* Returns the row of kafka.relay.  NULL: there is no relay, or the catalog is older than 1.6 and has no heirs. */
+/* Returns the row of kafka.relay.  NULL: there is no relay. */
 static const TkRow *
 find_relay(void)
 {
-	return OidIsValid(tk_own_table("relay_heir")) ? tk_find_row("relay", NULL) : NULL;
+	return tk_may_read_table("relay") ? tk_find_row("relay", NULL) : NULL;
 }
 
 bool
@@ -67,8 +66,7 @@ tk_is_released(void)
 static const TkRow *
 find_heir(int32 pipeline_id)
 {
-	return OidIsValid(tk_own_table("relay_heir")) ?
-		tk_find_row("relay_heir", TK_CELLS(TK_OF_PIPELINE(pipeline_id))) : NULL;
+	return tk_find_row("relay_heir", TK_CELLS(TK_OF_PIPELINE(pipeline_id)));
 }
 
 bool

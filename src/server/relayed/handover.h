@@ -24,7 +24,7 @@ extern TkNotesState (*tk_relay_notes_hook) (int64 since_us);
 /* Returns when the last heartbeat that the source accepted was sent, in seconds, or 0.  Threads may call it. */
 extern uint32 (*tk_relay_accepted_hook) (void);
 
-/* Does the database have a relay, and a catalog of 1.6 or later?  Does that relay have "confirm": "kafka"? */
+/* Does the database have a relay?  Does that relay have "confirm": "kafka"? */
 extern bool tk_is_replaceable(void);
 extern bool tk_confirms_kafka(void);
 

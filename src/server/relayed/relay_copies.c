@@ -16,7 +16,6 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
-#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/statement.h"
 #include "server/relayed/relay_copies.h"
@@ -24,11 +23,10 @@
 bool		(*tk_relay_scout_hook) (void) = NULL;
 void		(*tk_relay_verify_hook) (Oid table) = NULL;
 
-/* A catalog before version 1.4 has no relay. */
 static const TkRow *
 find_copy(Oid relid)
 {
-	if (!OidIsValid(tk_own_table("relay_table")))
+	if (!tk_may_read_table("relay_table"))
 		return NULL;
 	return tk_find_row("relay_table", TK_CELLS(TK_CELL("table", ObjectIdGetDatum(relid))));
 }
@@ -137,8 +135,7 @@ tk_may_lack_source_rows(Oid relid)
 bool
 tk_has_fetched_ranges(Oid relid)
 {
-	const TkRow *ranges = !OidIsValid(tk_own_table("relay_range")) ? NULL :
-	tk_find_row("relay_range", TK_CELLS(TK_CELL("table", ObjectIdGetDatum(relid))));
+	const TkRow *ranges = tk_find_row("relay_range", TK_CELLS(TK_CELL("table", ObjectIdGetDatum(relid))));
 
 	return ranges != NULL && !tk_is_null(ranges, "ahead_until");
 }
@@ -245,13 +242,13 @@ tk_is_relay_mending(void)
 		"SELECT FROM kafka.relay_table WHERE doubt IS NOT NULL AND obstacle IS NULL LIMIT 1", 0, {0}, NULL
 	};
 
-	return OidIsValid(tk_own_table("relay_table")) && tk_execute(&find, NULL, NULL, false) > 0;
+	return tk_execute(&find, NULL, NULL, false) > 0;
 }
 
 bool
 tk_has_relay(void)
 {
-	return OidIsValid(tk_own_table("relay")) && tk_find_row("relay", NULL) != NULL;
+	return tk_may_read_table("relay") && tk_find_row("relay", NULL) != NULL;
 }
 
 void

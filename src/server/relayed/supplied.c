@@ -18,7 +18,6 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/catalog.h"
-#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/warning_kinds.h"
 #include "server/relayed/relay_copies.h"
@@ -32,17 +31,16 @@
 
 void		(*tk_supply_wanted_hook) (void) = NULL;
 
-/* A catalog before version 1.6 stores all tables. */
-static bool
-has_catalog(void)
+static const TkRow *
+find_copy(Oid relid)
 {
-	return OidIsValid(tk_own_table("relay_supply"));
+	return tk_may_read_table("relay_table") ? tk_find_row("relay_table", TK_CELLS(OF_TABLE(relid))) : NULL;
 }
 
 static const TkRow *
 find_supplied(Oid relid)
 {
-	const TkRow *copy = has_catalog() ? tk_find_row("relay_table", TK_CELLS(OF_TABLE(relid))) : NULL;
+	const TkRow *copy = find_copy(relid);
 
 	return copy != NULL && DatumGetBool(tk_get_value(copy, "is_supplied")) ? copy : NULL;
 }
@@ -50,13 +48,14 @@ find_supplied(Oid relid)
 bool
 tk_has_supplied_tables(void)
 {
-	return has_catalog() && tk_find_row("relay_table", TK_CELLS(TK_CELL("is_supplied", BoolGetDatum(true)))) != NULL;
+	return tk_may_read_table("relay_table") &&
+		tk_find_row("relay_table", TK_CELLS(TK_CELL("is_supplied", BoolGetDatum(true)))) != NULL;
 }
 
 bool
 tk_has_wanted_rows(void)
 {
-	return has_catalog() && tk_find_row("relay_wanted", NULL) != NULL;
+	return tk_find_row("relay_wanted", NULL) != NULL;
 }
 
 bool
@@ -78,7 +77,7 @@ tk_may_have_supplied_rows(Oid relid)
 bool
 tk_is_unstored(Oid relid)
 {
-	const TkRow *copy = has_catalog() ? tk_find_row("relay_table", TK_CELLS(OF_TABLE(relid))) : NULL;
+	const TkRow *copy = find_copy(relid);
 
 	return copy != NULL && !DatumGetBool(tk_get_value(copy, "is_stored"));
 }
@@ -157,8 +156,7 @@ tk_find_supply(int32 pipeline_id, Oid relid, TkSupply *supply)
 void
 tk_reset_supply(int32 pipeline_id, Oid relid)
 {
-	const TkRow *row = has_catalog() ?
-	tk_lock_row("relay_supply", OF_SNAPSHOT(pipeline_id, relid), LockTupleExclusive) : NULL;
+	const TkRow *row = tk_lock_row("relay_supply", OF_SNAPSHOT(pipeline_id, relid), LockTupleExclusive);
 
 	if (row != NULL)
 		(void) tk_delete_row(row);

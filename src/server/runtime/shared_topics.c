@@ -13,7 +13,6 @@
 #include "utils/memutils.h"
 
 #include "kafka/client/kafka_conf.h"
-#include "server/catalog/members.h"
 #include "server/catalog/warnings.h"
 #include "server/runtime/shared_topics.h"
 #include "server/subtransaction.h"
@@ -252,7 +251,7 @@ tk_store_shared_topics(void)
 	ListCell   *lc;
 
 	tk_transaction_begin();
-	foreach(lc, OidIsValid(tk_catalog_oid()) && OidIsValid(tk_own_table("warning")) ? tk_all_definitions() : NIL)
+	foreach(lc, OidIsValid(tk_catalog_oid()) ? tk_all_definitions() : NIL)
 	{
 		const TkDefinition *d = lfirst(lc);
 		SharedTopics *shared = d->dropping ? NULL : copy_shared_topics(d);

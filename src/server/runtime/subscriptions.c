@@ -16,7 +16,6 @@
 #include "utils/builtins.h"
 #include "utils/pg_lsn.h"
 
-#include "server/catalog/members.h"
 #include "server/oids.h"
 #include "server/relayed/handover.h"
 #include "server/relayed/relay_copies.h"
@@ -300,7 +299,7 @@ tk_warn_of_subscription_gaps(const TkDefinition *d)
 {
 	ListCell   *lc;
 
-	foreach(lc, OidIsValid(tk_own_table("warning")) ? list_subscriptions() : NIL)
+	foreach(lc, list_subscriptions())
 	{
 		const TkSubscriptionProblem *problem =
 		make_problem(lfirst(lc), TK_WARNING_SUBSCRIPTION_GAP,
@@ -317,7 +316,7 @@ tk_check_no_subscription_gap(const TkDefinition *d, Oid table)
 {
 	ListCell   *lc;
 
-	foreach(lc, OidIsValid(tk_own_table("warning")) ? find_warned_tables(d, TK_WARNING_SUBSCRIPTION_GAP, NULL) : NIL)
+	foreach(lc, find_warned_tables(d, TK_WARNING_SUBSCRIPTION_GAP, NULL))
 	{
 		if (!OidIsValid(table) || lfirst_oid(lc) == table)
 			ereport(ERROR,
@@ -416,7 +415,7 @@ tk_watch_subscriptions(void)
 	if (RecoveryInProgress())
 		return;
 	tk_transaction_begin();
-	foreach(lc, OidIsValid(tk_catalog_oid()) && OidIsValid(tk_own_table("warning")) ? tk_all_definitions() : NIL)
+	foreach(lc, OidIsValid(tk_catalog_oid()) ? tk_all_definitions() : NIL)
 	{
 		WatchCall	call = {.d = lfirst(lc)};
 		const ErrorData *error;

@@ -28,26 +28,11 @@
 #include "utils/lsyscache.h"
 #include "utils/pg_lsn.h"
 
-#include "server/catalog/members.h"
 #include "server/catalog/schema.h"
 #include "server/catalog/snapshot_state.h"
 #include "server/runtime/slot.h"
 #include "server/runtime/upgraded.h"
 #include "server/table/leaves.h"
-
-/* Version 1.0 of the extension has no place for the old server's identifier. */
-static bool
-has_column(void)
-{
-	return get_attnum(tk_require_own_table("pipeline_state"), "upgraded_from") != InvalidAttrNumber;
-}
-
-static bool
-can_note_drained(void)
-{
-	return OidIsValid(tk_lock_catalog()) &&
-		get_attnum(tk_require_own_table("pipeline_state"), "drained_in") != InvalidAttrNumber;
-}
 
 /* pg_upgrade has written all rows of the catalogs anew, so other transactions publish the tables. */
 static void
@@ -109,12 +94,10 @@ take_over(int32 pipeline_id, Datum system_identifier)
 	values[4] = CStringGetTextDatum("If the old server doesn't run the pipeline any more, CALL kafka.resume() continues it here.");
 
 	/* Nothing tells what was written to a server between two upgrades. */
-	if (can_note_drained())
-		(void) tk_execute(&twice, values, NULL, false);
+	(void) tk_execute(&twice, values, NULL, false);
 	if (tk_execute(&development, values, NULL, false) == 0)
 		tk_execute(&state, values, has_slot ? NULL : "  n   ", false);
-	if (OidIsValid(tk_own_table("snapshot")))
-		note_publishers(tk_definition_by_id(pipeline_id));
+	note_publishers(tk_definition_by_id(pipeline_id));
 }
 
 void
@@ -138,14 +121,6 @@ tk_take_over_upgraded(int elevel)
 	 */
 	tk_hide_own_tables();
 	n = tk_execute(&find, values, NULL, false);
-	if (n > 0 && !has_column())
-	{
-		ereport(elevel,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("version 1.0 of the extension transactional_kafka can't continue pipelines after pg_upgrade"),
-				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
-		return;
-	}
 	for (uint64 row = 0; row < n; row++)
 		ids = lappend_int(ids, DatumGetInt32(tk_result_value(row, 1)));
 	foreach(lc, ids)
@@ -165,7 +140,7 @@ tk_note_drained(int32 pipeline_id)
 	};
 	Datum		id = Int32GetDatum(pipeline_id);
 
-	if (can_note_drained())
+	if (OidIsValid(tk_lock_catalog()))
 		(void) tk_execute(&note, &id, NULL, false);
 }
 
@@ -176,7 +151,7 @@ tk_forget_drained(void)
 		"UPDATE kafka.pipeline_state SET drained_in = NULL WHERE drained_in = system_identifier", 0, {0}, NULL
 	};
 
-	if (can_note_drained())
+	if (OidIsValid(tk_lock_catalog()))
 		(void) tk_execute(&forget, NULL, NULL, false);
 }
 
@@ -188,5 +163,5 @@ tk_was_drained(int32 pipeline_id)
 	};
 	Datum		id = Int32GetDatum(pipeline_id);
 
-	return can_note_drained() && tk_execute(&find, &id, NULL, false) > 0;
+	return tk_execute(&find, &id, NULL, false) > 0;
 }

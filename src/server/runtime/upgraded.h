@@ -18,7 +18,7 @@ extern void tk_take_over_upgraded(int elevel);
 
 /*
  * The server is being shut down, and Kafka has all that the pipeline's database has committed.  So pg_upgrade can lose
- * nothing of this server.  These three functions need SPI; catalogs before version 1.4 have no such note.
+ * nothing of this server.  These three functions need SPI.
  */
 extern void tk_note_drained(int32 pipeline_id);
 

@@ -59,7 +59,10 @@ typedef struct Naming
 	const TkColumnRename *rename;
 } Naming;
 
-/* A worker keeps the OID, because it may decode rows from a time when the schema kafka had another name. */
+/*
+ * A worker keeps the OID, because it may decode rows from a time when the schema kafka had another name.  Returns NULL
+ * if decoding is at a change of a backlog that is older than the table.
+ */
 static Relation
 open_catalog(LOCKMODE mode)
 {

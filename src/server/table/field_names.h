@@ -8,7 +8,7 @@
  * the row was written.  A table whose columns are all named like their fields needs no rows.
  *
  * The rows name topics and columns and have no OIDs, so they hold after a restore, and for a table that takes over a
- * topic.  With the catalog of version 1.0 or 1.1 nothing is stored.
+ * topic.
  */
 #ifndef TK_FIELD_NAMES_H
 #define TK_FIELD_NAMES_H

@@ -59,6 +59,8 @@ tk_mark_reused_fields(int32 pipeline_id, TkRelation *relation)
 
 	if (MyBackendType != B_BG_WORKER || !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(kept)))
 		kept = tk_own_table("former_field");
+
+	/* Decoding sees the catalog of the change, and a backlog may be older than the table. */
 	if (!OidIsValid(kept))
 		return;
 	catalog = table_open(kept, AccessShareLock);

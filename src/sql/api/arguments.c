@@ -7,7 +7,6 @@
 #include "catalog/pg_type.h"
 #include "utils/builtins.h"
 
-#include "server/catalog/members.h"
 #include "server/catalog/scout.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
@@ -187,16 +186,9 @@ note_snapshot(Jsonb *options, const char *pipeline)
 {
 	bool		given = DatumGetBool(DirectFunctionCall2(jsonb_exists, JsonbPGetDatum(options), CStringGetTextDatum("snapshot")));
 	bool		wanted = !given || tk_parse_pipeline_options(options, psprintf("pipeline \"%s\"", pipeline))->snapshot;
-	bool		possible = OidIsValid(tk_own_table("snapshot"));
+	const char *noted = wanted ? "{\"snapshot\": \"initial\"}" : "{\"snapshot\": null}";
 
-	if (given && wanted && !possible)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("existing rows can't be copied by version 1.0 of the extension"),
-				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
-	return tk_merge_options(options, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(wanted && possible ?
-																								  "{\"snapshot\": \"initial\"}" :
-																								  "{\"snapshot\": null}"))));
+	return tk_merge_options(options, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(noted))));
 }
 
 /* Null stands for the default, which isn't stored. */
@@ -213,7 +205,5 @@ tk_resolve_null_snapshot(Jsonb *change, const char *pipeline)
 {
 	if (!tk_has_option(change, "snapshot") || tk_find_option(change, "snapshot") != NULL)
 		return change;
-	if (!OidIsValid(tk_own_table("snapshot")))
-		return change;			/* version 1.0 has no snapshots */
 	return tk_merge_options(change, note_snapshot(tk_no_options(), pipeline));
 }

@@ -11,7 +11,6 @@
 #include "utils/snapmgr.h"
 
 #include "server/catalog/journal.h"
-#include "server/catalog/members.h"
 #include "server/catalog/scout.h"
 #include "server/runtime/entries.h"
 #include "server/runtime/permit.h"
@@ -220,8 +219,7 @@ tk_check_may_omit_snapshots(const TkDefinition *d)
 				 errmsg("pipeline \"%s\" needs a snapshot until it has its replication slot", d->name),
 				 errdetail("The slot is created after the pipeline's transaction has committed. "
 						   "Rows that are written until then would be lost."),
-				 OidIsValid(tk_own_table("snapshot")) ? errhint(WAIT_HINT, d->name) :
-				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
+				 errhint(WAIT_HINT, d->name)));
 }
 
 /*

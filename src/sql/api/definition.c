@@ -427,7 +427,6 @@ create_pipeline(FunctionCallInfo fcinfo)
 		publication = pstrdup(NameStr(*PG_GETARG_NAME(3)));
 		publication_oid = tk_check_publication(name, publication, !PG_ARGISNULL(2));
 	}
-	tk_check_version_of_options(raw_options);
 	announce_messages(raw_options);
 	tk_check_patterns_have_tables(options, publication != NULL || !PG_ARGISNULL(2), name);
 	if (!PG_ARGISNULL(2))
@@ -664,7 +663,6 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 
 	/* Check the names in the change itself, because null for an unknown option is a mistake too. */
 	tk_check_pipeline_options(change, what);
-	tk_check_version_of_options(change);
 	change = tk_resolve_null_snapshot(change, name);
 	announce_messages(change);
 	tk_warn_of_refused_options(tk_owned_definition(name), change);

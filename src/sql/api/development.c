@@ -12,7 +12,6 @@
 #include "utils/builtins.h"
 
 #include "server/catalog/catalog.h"
-#include "server/catalog/members.h"
 #include "server/runtime/permit.h"
 #include "sql/api/development.h"
 
@@ -67,11 +66,6 @@ tk_check_may_keep(void)
 				 errdetail("produce() would keep the record in kafka.produced, and Kafka would never get it."),
 				 errhint("Reset the setting. On a copy for development, CALL kafka.drop_pipeline('%s').",
 						 NameStr(name))));
-	if (!OidIsValid(tk_own_table("kept_record")))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("produce() needs version 1.2 of the extension if transactional_kafka.mode is development"),
-				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
 }
 
 /* Fills two parameters: the bytes as text in the database's encoding, and as they are. */

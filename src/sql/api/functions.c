@@ -703,7 +703,6 @@ tk_accept_position(PG_FUNCTION_ARGS)
 	TkDefinition *d;
 	TkState		state;
 	int64		generation;
-	bool		has_timeline;
 
 	d = tk_begin_request(fcinfo, "accept_position()", true);
 	if (PG_ARGISNULL(1))
@@ -727,11 +726,10 @@ tk_accept_position(PG_FUNCTION_ARGS)
 				 errhint("See the view kafka.pipelines.")));
 	explain_position(d, &state, lsn);
 	tk_warn_of_subscription_gaps(d);
-	has_timeline = get_attnum(tk_require_own_table("pipeline"), "accept_timeline") != InvalidAttrNumber;	/* not in 1.0 */
 	generation = tk_update_definition(d->pipeline_id,
 									  psprintf("enabled = true, resumes = resumes + 1, accept_resumes = resumes + 1, "
-											   "accept_lsn = '%X/%X'%s", LSN_FORMAT_ARGS(lsn),
-											   has_timeline ? psprintf(", accept_timeline = %u", tk_current_timeline()) : ""),
+											   "accept_lsn = '%X/%X', accept_timeline = %u", LSN_FORMAT_ARGS(lsn),
+											   tk_current_timeline()),
 									  false);
 	tk_end_privileged(&saved);
 	tk_spi_commit();

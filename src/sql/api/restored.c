@@ -44,13 +44,6 @@
 
 PG_FUNCTION_INFO_V1(tk_note_restore);
 
-/* The catalogs of versions 1.0 and 1.1 lack the table. */
-static bool
-has_catalog(void)
-{
-	return OidIsValid(tk_own_table("unrestored"));
-}
-
 /* ----------------------------------------------------------------
  * The restore
  * ----------------------------------------------------------------
@@ -68,17 +61,12 @@ tk_divert_restored_options(const PlannedStmt *command)
 		return NULL;
 
 	/* The table's trigger refuses all other roles. */
-	if (!superuser() || !OidIsValid(tk_catalog_oid()) || !has_catalog())
+	if (!superuser() || !OidIsValid(tk_catalog_oid()))
 		return NULL;
 	diverted = (PlannedStmt *) copyObjectImpl(command);
 	castNode(CopyStmt, diverted->utilityStmt)->relation->relname = pstrdup("unrestored");
 	return diverted;
 }
-
-#define MOVE(columns) \
-	"WITH found AS (DELETE FROM kafka.unrestored WHERE pg_catalog.to_regclass(\"table\") IS NOT NULL RETURNING *) " \
-	"INSERT INTO kafka.pipeline_table (pipeline_id, \"table\", " columns ") " \
-	"SELECT pipeline_id, \"table\"::pg_catalog.regclass, " columns " FROM found"
 
 /* Returns the name in a row of kafka.unrestored if that row has options which hide anything.  Otherwise NULL. */
 static RangeVar *
@@ -98,19 +86,18 @@ name_hiding_table(const TkRow *row)
 void
 tk_store_restored_options(void)
 {
-	/* For the catalog of version 1.2, for those of 1.3 and 1.4, and for today's */
-	static TkStatement move[3] = {
-		{MOVE("options, dropped_at"), 0, {0}, NULL}, {MOVE("options, dropped_at, named"), 0, {0}, NULL},
-		{MOVE("options, dropped_at, named, kept_hidden"), 0, {0}, NULL}
+	static TkStatement move = {
+		"WITH found AS (DELETE FROM kafka.unrestored WHERE pg_catalog.to_regclass(\"table\") IS NOT NULL RETURNING *) "
+		"INSERT INTO kafka.pipeline_table (pipeline_id, \"table\", options, dropped_at, named, kept_hidden) "
+		"SELECT pipeline_id, \"table\"::pg_catalog.regclass, options, dropped_at, named, kept_hidden FROM found",
+		0, {0}, NULL
 	};
-	Oid			unrestored = tk_own_table("unrestored");
-	int			added = (get_attnum(unrestored, "named") > 0) + (get_attnum(unrestored, "kept_hidden") > 0);
 	Privileged	saved;
 	ListCell   *lc;
 
 	SPI_connect();
 	tk_begin_privileged(&saved);
-	(void) tk_execute(&move[added], NULL, NULL, false);
+	(void) tk_execute(&move, NULL, NULL, false);
 	foreach(lc, tk_find_rows("unrestored", NULL))
 	{
 		const TkRow *row = (const TkRow *) lfirst(lc);
@@ -157,7 +144,7 @@ tk_note_restore(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
 				 errmsg("kafka.note_restore() can only be called by a trigger")));
-	if (!loads_rows_together() || !has_catalog())
+	if (!loads_rows_together())
 		return PointerGetDatum(NULL);
 	if (TRIGGER_FIRED_FOR_ROW(trigger->tg_event) && tk_is_own_table(RelationGetRelid(trigger->tg_relation), "pipeline"))
 		pipeline_id = SPI_getbinval(trigger->tg_trigtuple, RelationGetDescr(trigger->tg_relation), 1, &isnull);
@@ -320,8 +307,6 @@ tk_check_restored_options(const TkDefinition *d)
 
 	if (d->publication == NULL)
 		check_own_publications(d, tables);
-	if (!has_catalog())
-		return;
 	check_options_loaded(d);
 	return_masks(d);
 	check_lost_masks(d, tables);
@@ -332,9 +317,8 @@ tk_check_restored_options(const TkDefinition *d)
 void
 tk_store_time_of_restore(const TkDefinition *d)
 {
-	if (get_attnum(tk_require_own_table("pipeline_state"), "restored_at") != InvalidAttrNumber)
-		tk_utility(psprintf("UPDATE kafka.pipeline_state SET restored_at = created_at WHERE pipeline_id = %d",
-							d->pipeline_id));
+	tk_utility(psprintf("UPDATE kafka.pipeline_state SET restored_at = created_at WHERE pipeline_id = %d",
+						d->pipeline_id));
 }
 
 void
@@ -347,6 +331,5 @@ tk_forget_restore(int32 pipeline_id)
 	};
 	Datum		id = Int32GetDatum(pipeline_id);
 
-	if (has_catalog())
-		(void) tk_execute(&forget, &id, NULL, false);
+	(void) tk_execute(&forget, &id, NULL, false);
 }

@@ -24,7 +24,6 @@
 #include "utils/pg_lsn.h"
 
 #include "server/catalog/kept_keys.h"
-#include "server/catalog/members.h"
 #include "server/pg_compat.h"
 #include "server/runtime/state_hints.h"
 #include "server/table/relatives.h"
@@ -36,41 +35,26 @@
 
 PG_FUNCTION_INFO_V1(tk_skip);
 
-/* The table exists only after ALTER EXTENSION … UPDATE. */
-static bool
-has_table(void)
-{
-	return OidIsValid(tk_own_table("skipped_change"));
-}
-
-/* Version 1.1 could number a message and the change after it in either order, and both have the same position. */
-#define LOAD(warned) { \
-	"SELECT commit_lsn, number, change_lsn, skipped_by IS NULL, reason, " warned ", " \
-	"CASE WHEN description LIKE 'a record of %' THEN 'm' " \
-	"WHEN description ~ '^(an INSERT|an UPDATE|a DELETE|a TRUNCATE|a row of) ' THEN 'c' ELSE '' END " \
-	"FROM kafka.skipped_change WHERE pipeline_id = $1 AND skipped_at IS NOT NULL " \
-	"AND (commit_lsn >= $2 OR commit_lsn < '0/100000' OR number < $3)", 3, {INT4OID, LSNOID, INT8OID}, NULL \
-}
-
-/* The column "warned" comes with the table kafka.warning. */
-static bool
-has_warnings(void)
-{
-	return OidIsValid(tk_own_table("warning"));
-}
-
 List *
 tk_skipped_load(int32 pipeline_id, XLogRecPtr position)
 {
-	static TkStatement load[2] = {LOAD("false"), LOAD("warned")};
+	/*
+	 * Version 1.1 could number a message and the change after it in either order, and both have the same
+	 * position.
+	 */
+	static TkStatement load = {
+		"SELECT commit_lsn, number, change_lsn, skipped_by IS NULL, reason, warned, "
+		"CASE WHEN description LIKE 'a record of %' THEN 'm' "
+		"WHEN description ~ '^(an INSERT|an UPDATE|a DELETE|a TRUNCATE|a row of) ' THEN 'c' ELSE '' END "
+		"FROM kafka.skipped_change WHERE pipeline_id = $1 AND skipped_at IS NOT NULL "
+		"AND (commit_lsn >= $2 OR commit_lsn < '0/100000' OR number < $3)", 3, {INT4OID, LSNOID, INT8OID}, NULL
+	};
 	MemoryContext caller = CurrentMemoryContext;
 	Datum		values[3] = {Int32GetDatum(pipeline_id), LSNGetDatum(position), Int64GetDatum(TK_CHANGE_END)};
 	List	   *result = NIL;
 	uint64		n;
 
-	if (!has_table())
-		return NIL;
-	n = tk_execute(&load[has_warnings()], values, NULL, false);
+	n = tk_execute(&load, values, NULL, false);
 	for (uint64 row = 0; row < n; row++)
 	{
 		HeapTuple	tuple = SPI_tuptable->vals[row];
@@ -99,11 +83,10 @@ tk_skipped_mark_warned(int32 pipeline_id, const TkSkip *skip)
 	};
 	Datum		values[3] = {Int32GetDatum(pipeline_id), LSNGetDatum(skip->commit_lsn), Int64GetDatum(skip->number)};
 
-	if (has_warnings())
-		(void) tk_execute(&mark, values, NULL, false);
+	(void) tk_execute(&mark, values, NULL, false);
 }
 
-bool
+void
 tk_skipped_store(int32 pipeline_id, const TkChangeId *id, const char *description, const char *reason, bool stopped)
 {
 	static TkStatement forget = {
@@ -119,8 +102,6 @@ tk_skipped_store(int32 pipeline_id, const TkChangeId *id, const char *descriptio
 	};
 	Datum		values[7];
 
-	if (!has_table())
-		return false;
 	values[0] = Int32GetDatum(pipeline_id);
 	tk_execute(&forget, values, NULL, false);
 	values[1] = LSNGetDatum(id->commit_lsn);
@@ -130,7 +111,6 @@ tk_skipped_store(int32 pipeline_id, const TkChangeId *id, const char *descriptio
 	values[5] = CStringGetTextDatum(reason);
 	values[6] = BoolGetDatum(stopped);
 	tk_execute(&insert, values, NULL, false);
-	return true;
 }
 
 /* The pipeline hasn't stopped at a change.  The error's hint says which function to call instead. */
@@ -165,7 +145,7 @@ refuse(const TkDefinition *d, const TkState *state)
 
 /* Only the worker knows the table of a single change or of a snapshot's block.  It warns when it passes them. */
 static void
-warn_of_skipped(const TkDefinition *d, const SPITupleTable * marked)
+warn_of_skipped(const TkDefinition *d, const SPITupleTable *marked)
 {
 	bool		isnull;
 	int64		number = DatumGetInt64(SPI_getbinval(marked->vals[0], marked->tupdesc, 3, &isnull));

@@ -13,8 +13,7 @@
 
 /*
  * Returns the changes and the tables to leave out, for transactions that
- * commit from "position" on, as a List of TkSkip.  Needs SPI.  The list
- * is empty if the extension's catalog is still that of version 1.0.
+ * commit from "position" on, as a List of TkSkip.  Needs SPI.
  */
 extern List *tk_skipped_load(int32 pipeline_id, XLogRecPtr position);
 
@@ -25,10 +24,9 @@ extern void tk_skipped_mark_warned(int32 pipeline_id, const TkSkip *skip);
  * Stores a change.  With "stopped" the pipeline stops at it.  Then this must
  * be in the transaction that stores the state, so that kafka.skip() finds both
  * or neither.  Otherwise Kafka has refused the change, and from the next start
- * on a description replaces it.  Returns false if the catalog is still that of
- * version 1.0.
+ * on a description replaces it.
  */
-extern bool tk_skipped_store(int32 pipeline_id, const TkChangeId *id, const char *description, const char *reason,
+extern void tk_skipped_store(int32 pipeline_id, const TkChangeId *id, const char *description, const char *reason,
 							 bool stopped);
 
 #endif							/* TK_SKIPPED_H */

@@ -125,7 +125,7 @@ has_returned_table(const TkDefinition *d)
 		"JOIN pg_catalog.pg_class c ON c.oid = s.\"table\" WHERE s.pipeline_id = $1 AND s.existing IS NOT NULL", 1, {INT4OID}, NULL
 	};
 	Datum		value = Int32GetDatum(d->pipeline_id);
-	uint64		n = OidIsValid(tk_own_table("snapshot")) ? tk_execute(&find, &value, NULL, true) : 0;
+	uint64		n = tk_execute(&find, &value, NULL, true);
 	SPITupleTable *found = SPI_tuptable;
 	bool		result = false;
 

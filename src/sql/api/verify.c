@@ -18,7 +18,6 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
-#include "server/catalog/members.h"
 #include "server/catalog/warning_hints.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
@@ -146,10 +145,7 @@ propose_repair(const char *pipeline, const TkVerifyRequest *request, int64 lacki
 	if (stale > 0 && !request->delete_stale)
 		return psprintf("CALL kafka.repair(%s, delete_stale => true) deletes the stale keys from the topic, "
 						"which may have the only copy of their rows.", arguments);
-
-	/* The catalog of version 1.2 has neither this column nor this procedure. */
-	if (expired > 0 && !request->send_expired &&
-		get_attnum(tk_own_table("verification"), "expired") != InvalidAttrNumber)
+	if (expired > 0 && !request->send_expired)
 		return psprintf("CALL kafka.repair_expired(%s) sends the rows whose records may have expired.", arguments);
 	return NULL;
 }

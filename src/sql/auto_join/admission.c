@@ -331,7 +331,7 @@ propose_after_refusal(const TkDefinition *d, Oid relid, Jsonb *kept, const Error
 	if (OidIsValid(lacking) && tk_has_option(kept, "columns"))
 		return tk_direct_hint_to_source(lacking, psprintf("Use ALTER TABLE %s ADD PRIMARY KEY (<sent columns>).",
 														  tk_qualified_name(lacking)));
-	if (OidIsValid(lacking) && tk_remembers_identities() && !tk_sets_identities(d) && !tk_is_altered_at_source(lacking))
+	if (OidIsValid(lacking) && !tk_sets_identities(d) && !tk_is_altered_at_source(lacking))
 		return psprintf("The table is sent once it has a primary key. If it can't get one, %s gives it and "
 						"later tables a replica identity, such as FULL.",
 						tk_propose_pipeline_options(d, "{\"set_replica_identity\": true}"));
@@ -357,7 +357,7 @@ tk_make_refusal_warning(const TkDefinition *d, Oid relid, const char *because, c
 	char	   *table = tk_qualified_name(relid);
 	char	   *reason = psprintf("table %s %s, but is not sent: %s", table, because, refusal->message);
 	const TkTableRule *rule = tk_find_table_rule(d, relid);
-	bool		inherits = tk_options_of(d)->follow_name && tk_remembers_names();
+	bool		inherits = tk_options_of(d)->follow_name;
 	Jsonb	   *kept = tk_find_kept_options(d, relid, inherits ? tk_find_vacated(d, relid) : NULL);
 
 	if (rule != NULL)

@@ -211,7 +211,7 @@ is_in_use(void)
 {
 	const ListCell *lc;
 
-	if (creating_extension || XactReadOnly || !tk_has_pipelines() || !tk_remembers_identities())
+	if (creating_extension || XactReadOnly || IsBinaryUpgrade || !tk_has_pipelines())
 		return false;
 	foreach(lc, tk_definitions_at_home())
 	{

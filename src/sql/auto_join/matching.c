@@ -443,7 +443,7 @@ void
 tk_apply_patterns(const TkDefinition *before, const TkDefinition *d)
 {
 	/* The new patterns of a restored pipeline must not take in what resume() would hold back. */
-	if (before != NULL && tk_remembers_names() && !tk_is_at_home(d->pipeline_id))
+	if (before != NULL && !tk_is_at_home(d->pipeline_id))
 		tk_hold_back_restored(before);
 	apply_expectation(before, d);
 	if (before == NULL)

@@ -34,7 +34,6 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
-#include "server/catalog/members.h"
 #include "server/oids.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
@@ -46,12 +45,6 @@
 
 /* From version 18 on NOT NULL is a constraint of this type, which DROP CONSTRAINT can name. */
 #define NOT_NULL_CONSTRAINT 'n'
-
-bool
-tk_remembers_identities(void)
-{
-	return !IsBinaryUpgrade && OidIsValid(tk_own_table(SETTINGS));
-}
 
 static List *
 find_settings(Oid relid)
@@ -73,7 +66,7 @@ tk_is_own_identity(Relation table)
 {
 	List	   *settings = NIL;
 
-	if (table->rd_rel->relreplident != REPLICA_IDENTITY_DEFAULT && tk_remembers_identities())
+	if (table->rd_rel->relreplident != REPLICA_IDENTITY_DEFAULT && tk_may_read_table(SETTINGS))
 		settings = find_settings(RelationGetRelid(table));
 	return settings != NIL && has_kind_of(linitial(settings), table);
 }
@@ -81,7 +74,7 @@ tk_is_own_identity(Relation table)
 bool
 tk_has_own_identities(void)
 {
-	return tk_remembers_identities() && tk_find_row(SETTINGS, NULL) != NULL;
+	return tk_find_row(SETTINGS, NULL) != NULL;
 }
 
 /* A row may have no table, because a restore has left the table out. */
@@ -187,8 +180,8 @@ tk_follow_identity_names(void)
 	{
 		const TkTouched *table = (const TkTouched *) ((const TkNote *) lfirst(lc))->payload;
 
-		if (table->identity != REPLICA_IDENTITY_DEFAULT && !tk_has_kept_name(table) && tk_has_pipelines() &&
-			tk_remembers_identities())
+		if (table->identity != REPLICA_IDENTITY_DEFAULT && !tk_has_kept_name(table) && !IsBinaryUpgrade &&
+			tk_has_pipelines())
 			follow_name(table);
 	}
 }

@@ -18,9 +18,6 @@ typedef struct TkIdentity
 	Oid			index;			/* for REPLICA_IDENTITY_INDEX */
 } TkIdentity;
 
-/* Has the catalog the table kafka.replica_identity?  It comes with version 1.3. */
-extern bool tk_remembers_identities(void);
-
 /* Has the extension set this table's replica identity?  Has it set that of any table? */
 extern bool tk_is_own_identity(Relation table);
 extern bool tk_has_own_identities(void);

@@ -738,8 +738,6 @@ tk_match_restored(const TkDefinition *d)
 {
 	ListCell   *lc;
 
-	if (!tk_remembers_names())
-		return;
 	tk_provide_identities(d, true);
 	tk_hold_back_restored(d);
 	tk_apply_first_rules(d, true);
@@ -779,7 +777,7 @@ tk_follow_tables(void)
 		if (!table->dropped)
 			tk_note(TK_NOTE_FOLLOWED, table->relid, InvalidOid, table);
 	}
-	if (version == 0 || !tk_remembers_names())
+	if (version == 0 || IsBinaryUpgrade)
 		return;
 	tk_begin_section(&saved);
 	foreach(lc, tk_definitions_at_home())
@@ -824,8 +822,6 @@ tk_follow_tables_again(List *relids)
 	ListCell   *each;
 	ListCell   *lc;
 
-	if (!tk_remembers_names())
-		return;
 	relids = tk_make_oid_set(relids);
 	tk_begin_section(&saved);
 	foreach(each, tk_definitions_at_home())

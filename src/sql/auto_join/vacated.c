@@ -22,9 +22,7 @@
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
-#include "server/catalog/dated_rules.h"
 #include "server/catalog/kept_keys.h"
-#include "server/catalog/members.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
@@ -37,49 +35,6 @@
 
 /* A name without options is forgotten after this time. */
 #define MEMORY_USECS (30 * USECS_PER_DAY)
-
-bool
-tk_remembers_names(void)
-{
-	return !IsBinaryUpgrade && OidIsValid(tk_own_table("vacated_name"));
-}
-
-/* Before version 1.7 an adoption would not notice all options that table_rules has changed. */
-static bool
-compares_ruled_options(void)
-{
-	return get_attnum(tk_own_table("relay"), "released") != InvalidAttrNumber;
-}
-
-void
-tk_check_version_of_options(Jsonb *options)
-{
-	static const struct
-	{
-		const char *name;
-		const char *version;
-		bool		(*is_installed) (void);
-	}			needs[] = {
-		{"follow", "1.2", tk_remembers_names},
-		{"include", "1.2", tk_remembers_names},
-		{"exclude", "1.2", tk_remembers_names},
-		{"expect", "1.2", tk_remembers_names},
-		{"children", "1.2", tk_remembers_names},
-		{"auto_repair", "1.3", tk_remembers_kept_keys},
-		{"set_replica_identity", "1.3", tk_remembers_identities},
-		{"column_rules", "1.5", tk_remembers_rules},
-		{"table_rules", "1.7", compares_ruled_options}
-	};
-
-	for (int i = 0; i < (int) lengthof(needs); i++)
-	{
-		if (tk_has_option(options, needs[i].name) && !needs[i].is_installed())
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("option \"%s\" needs version %s of the extension", needs[i].name, needs[i].version),
-					 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
-	}
-}
 
 static List *
 read_text_array(Datum array)
@@ -259,7 +214,7 @@ tk_tables_with_vacated_names(const TkDefinition *d)
 void
 tk_occupy_name(const TkDefinition *d, Oid relid)
 {
-	const TkVacated *vacated = tk_remembers_names() ? tk_find_vacated(d, relid) : NULL;
+	const TkVacated *vacated = tk_find_vacated(d, relid);
 	ListCell   *lc;
 
 	if (vacated == NULL)
@@ -290,8 +245,6 @@ tk_keep_keys_of_vacated(const TkDefinition *d, const List *tables, TkKeyLoss cau
 	List	   *rows;
 	const ListCell *lc;
 
-	if (!tk_remembers_kept_keys())
-		return;
 	rows = tables == NIL ? tk_find_rows("vacated_name", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))) : NIL;
 	foreach(lc, tables)
 		rows = list_concat(rows, find_names_left_by(d, lfirst_oid(lc)));

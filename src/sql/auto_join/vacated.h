@@ -18,16 +18,10 @@ typedef struct TkVacated
 	Jsonb	   *options;		/* its options then, with the masks of its ancestors and descendants */
 	List	   *columns;		/* of char *: its columns then */
 	List	   *types;			/* by tk_column_types() */
-	List	   *numbers;		/* of char *: their attnums; NIL if the table was dropped, or before version 1.5 */
-	Jsonb	   *kept_hidden;	/* from tk_load_kept_names(); NULL before version 1.5 */
+	List	   *numbers;		/* of char *: their attnums; NIL if the table was dropped, or the row has none */
+	Jsonb	   *kept_hidden;	/* from tk_load_kept_names(); NULL if the row has none */
 	bool		had_rows;
 } TkVacated;
-
-/* Has the catalog the table kafka.vacated_name?  It comes with version 1.2. */
-extern bool tk_remembers_names(void);
-
-/* Raises an error if an option needs a later version of the catalog. */
-extern void tk_check_version_of_options(Jsonb *options);
 
 /* Stores that the table has given up this name.  It fills in options, numbers and kept_hidden. */
 extern void tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, TkVacated *vacated);

@@ -53,7 +53,6 @@ typedef struct Fit
 	List	   *joining;
 } Fit;
 
-/* The catalog of version 1.2 lacks the column, so nothing is stored there, and no table counts as named. */
 static bool
 is_named(const TkRow *row)
 {

@@ -283,7 +283,6 @@ check_new_options(Survey *s)
 	s->plan.choices = tk_take_table_choices(&s->raw_options, name);
 	s->start = tk_take_start_point(&s->raw_options, name, has_publication);
 	s->raw_options = tk_complete_new_options(s->raw_options, name);
-	tk_check_version_of_options(s->raw_options);
 	tk_check_patterns_have_tables(tk_parse_pipeline_options(s->raw_options, psprintf("pipeline \"%s\"", name)),
 								  s->tables != NULL || has_publication, name);
 }

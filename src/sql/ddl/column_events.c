@@ -8,7 +8,6 @@
 
 #include "utils/builtins.h"
 
-#include "server/catalog/members.h"
 #include "sql/ddl/column_events.h"
 
 #define EVENTS "column_event"
@@ -22,20 +21,20 @@
 bool
 tk_has_column_event(const TkDefinition *d, Oid relid, const char *event, const char *column)
 {
-	return OidIsValid(tk_own_table(EVENTS)) && tk_find_row(EVENTS, CELLS(d, relid, event, column)) != NULL;
+	return tk_find_row(EVENTS, CELLS(d, relid, event, column)) != NULL;
 }
 
 void
 tk_store_column_event(const TkDefinition *d, Oid relid, const char *event, const char *column)
 {
-	if (OidIsValid(tk_own_table(EVENTS)) && !tk_has_column_event(d, relid, event, column))
+	if (!tk_has_column_event(d, relid, event, column))
 		tk_insert_row(EVENTS, CELLS(d, relid, event, column));
 }
 
 List *
 tk_take_column_events(const TkDefinition *d, Oid relid, const char *event)
 {
-	List	   *rows = OidIsValid(tk_own_table(EVENTS)) ? tk_find_rows(EVENTS, CELLS(d, relid, event, NULL)) : NIL;
+	List	   *rows = tk_find_rows(EVENTS, CELLS(d, relid, event, NULL));
 	ListCell   *lc;
 
 	foreach(lc, rows)

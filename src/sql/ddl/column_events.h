@@ -1,6 +1,6 @@
 /*
  * column_events.h
- *	  Remembers for later transactions what has happened to a column.  Catalogs before version 1.6 remember nothing.
+ *	  Remembers for later transactions what has happened to a column.
  */
 #ifndef TK_COLUMN_EVENTS_H
 #define TK_COLUMN_EVENTS_H

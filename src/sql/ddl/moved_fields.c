@@ -19,7 +19,6 @@
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
-#include "server/catalog/members.h"
 #include "server/catalog/saved_rows.h"
 #include "server/table/former_fields.h"
 #include "sql/ddl/digests.h"
@@ -185,13 +184,6 @@ find_field(const List *paths, const FieldPath *wanted, bool by_name, int *place)
 	return NULL;
 }
 
-/* The catalogs of versions 1.0 and 1.1 lack the table. */
-static bool
-remembers_fields(void)
-{
-	return OidIsValid(tk_own_table("former_field"));
-}
-
 static void
 remember_field(const TkSentTable *table, const char *topic, const FieldPath *path)
 {
@@ -205,8 +197,6 @@ remember_field(const TkSentTable *table, const char *topic, const FieldPath *pat
 static List *
 find_former_columns(const TkSentTable *table, const char *topic, const FieldPath *path)
 {
-	if (!remembers_fields())
-		return NIL;
 	return tk_find_rows("former_field",
 						TK_CELLS(TK_OF_PIPELINE(table->d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
 								 TK_CELL("field", CStringGetTextDatum(path->names))));
@@ -232,7 +222,7 @@ remember_lost_fields(const TkSentTable *table, const char *topic, const List *ol
 		const FieldPath *path = (const FieldPath *) lfirst(lc);
 		const FieldPath *namesake = find_field(new, path, true, &place);
 
-		if ((namesake != NULL && strcmp(namesake->numbers, path->numbers) == 0) || !remembers_fields())
+		if (namesake != NULL && strcmp(namesake->numbers, path->numbers) == 0)
 			continue;
 		remember_field(table, topic, path);
 		lost = lappend(lost, lfirst(lc));

@@ -22,7 +22,6 @@
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/kept_keys.h"
-#include "server/catalog/members.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
@@ -191,7 +190,7 @@ visit_pipelines(const Node *stmt, void (*visit) (const TkDefinition *d, const Li
 	Privileged	saved;
 	ListCell   *lc;
 
-	if (!IsA(stmt, AlterPublicationStmt) || !OidIsValid(tk_own_table("warning")) || !OidIsValid(tk_catalog_oid()))
+	if (!IsA(stmt, AlterPublicationStmt) || !OidIsValid(tk_catalog_oid()))
 		return;
 	CommandCounterIncrement();
 	tk_begin_section(&saved);

@@ -152,8 +152,6 @@ has_finished_snapshot(const TkSentTable *table)
 {
 	ListCell   *lc;
 
-	if (!tk_has_snapshots())
-		return false;
 	foreach(lc, tk_sent_leaves(table))
 	{
 		if (tk_load_snapshot(table->d, lfirst_oid(lc))->state == TK_SNAPSHOT_DONE)

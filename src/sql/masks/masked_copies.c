@@ -27,7 +27,6 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/journal.h"
-#include "server/catalog/members.h"
 #include "server/catalog/proposals.h"
 #include "server/catalog/warning_hints.h"
 #include "server/catalog/warnings.h"
@@ -165,7 +164,7 @@ tk_store_clear_copies(void)
 	Privileged	saved;
 	ListCell   *lc;
 
-	if (noted == NIL || !OidIsValid(tk_own_table("warning")))
+	if (noted == NIL || !OidIsValid(tk_catalog_oid()))
 		return;
 	tk_begin_section(&saved);
 	foreach(lc, noted)

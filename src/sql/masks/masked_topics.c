@@ -25,7 +25,6 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
-#include "server/catalog/members.h"
 #include "server/oids.h"
 #include "server/options/dated_options.h"
 #include "server/pg_compat.h"
@@ -46,14 +45,6 @@ typedef struct Sender
 	char	   *topic;
 	List	   *masked;			/* names of its masked columns, from tk_masked_columns() */
 } Sender;
-
-/* Is kafka.masked_topic to be maintained?  The catalogs of 1.0 and 1.1 lack it, and pg_upgrade copies its rows. */
-static bool
-remembers_topics(void)
-{
-	return !IsBinaryUpgrade && OidIsValid(tk_own_table("masked_topic")) && OidIsValid(tk_own_table("pipeline")) &&
-		OidIsValid(tk_own_table("pipeline_table")) && OidIsValid(tk_own_table("pipeline_state"));
-}
 
 static char *
 find_topic(const TkDefinition *d, Oid relid)
@@ -224,7 +215,7 @@ compare_tables(const TkDefinition *d, const List *relids)
 static bool
 is_masking(const TkDefinition *d)
 {
-	return remembers_topics() && !d->dropping &&
+	return !d->dropping &&
 		(tk_find_row("masked_topic", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))) != NULL ||
 		 tk_tables_with_masks(d->pipeline_id) != NIL) && tk_is_at_home(d->pipeline_id);
 }
@@ -367,7 +358,7 @@ tk_remember_restored_masks(const Node *stmt)
 	ListCell   *table;
 	ListCell   *lc;
 
-	if (!may_vacate_names(stmt) || !remembers_topics())
+	if (!may_vacate_names(stmt) || IsBinaryUpgrade)
 		return;
 	tk_begin_section(&saved);
 	foreach(each, tk_load_definitions(false))
@@ -391,7 +382,7 @@ tk_warn_at_return(const TkDefinition *d, Oid relid, const char *column)
 								  TK_CELL("column", tk_make_name(column)));
 	const TkRow *row;
 
-	while (remembers_topics() && (row = tk_lock_row("masked_topic", keys, LockTupleNoKeyExclusive)) != NULL)
+	while ((row = tk_lock_row("masked_topic", keys, LockTupleNoKeyExclusive)) != NULL)
 		(void) tk_update_row(row, TK_CELLS(TK_CELL("table", ObjectIdGetDatum(InvalidOid))));
 }
 
@@ -496,7 +487,7 @@ tk_remember_left_out(const TkDefinition *d, Oid relid)
 		"AND attnum <> ALL ($4)", 4, {INT4OID, OIDOID, TEXTOID, INT2ARRAYOID}, NULL
 	};
 	int2vector *columns = tk_column_list(relid, tk_publication_of_table(d, relid));
-	const TkTableEntry *entry = columns != NULL && remembers_topics() ? tk_load_table_entry(d, relid) : NULL;
+	const TkTableEntry *entry = columns != NULL ? tk_load_table_entry(d, relid) : NULL;
 	const char *topic = entry != NULL ? tk_topic_of_table(d, relid, entry) : "";
 
 	if (topic[0] != '\0')
@@ -515,7 +506,7 @@ tk_remember_unlisted(const TkDefinition *d, const TkTouched *table, const List *
 	const char *topic = tk_names_of_former_table(d, table->schema, table->name, tk_given_topic(entry))->topic;
 	const ListCell *lc;
 
-	if (entry == NULL || entry->columns == NIL || !remembers_topics() || topic[0] == '\0')
+	if (entry == NULL || entry->columns == NIL || topic[0] == '\0')
 		return;
 	foreach(lc, columns)
 	{
@@ -535,7 +526,7 @@ tk_follow_masked_topics(Node *stmt, const List *sources)
 	Privileged	saved;
 	ListCell   *lc;
 
-	if ((!OidIsValid(created) && changed == NIL && !any) || !remembers_topics())
+	if ((!OidIsValid(created) && changed == NIL && !any) || IsBinaryUpgrade)
 		return;
 	CommandCounterIncrement();
 	tk_begin_section(&saved);

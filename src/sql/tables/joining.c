@@ -186,7 +186,7 @@ tk_request_locked_joins(const TkDefinition *d, const List *relids, TkRepetition 
 	{
 		TkSnapshotEvent event;
 
-		if (!tk_stores_all_bounds() || !tk_make_locked_join(d, lfirst_oid(lc), &event))
+		if (!tk_make_locked_join(d, lfirst_oid(lc), &event))
 		{
 			others = lappend_oid(others, lfirst_oid(lc));
 			continue;
@@ -251,7 +251,7 @@ tk_join_unlocked_tables(void)
 	Privileged	saved;
 	const ListCell *lc;
 
-	if (tables == NIL || !tk_has_snapshots())
+	if (tables == NIL || !OidIsValid(tk_catalog_oid()))
 		return;
 	tk_begin_section(&saved);
 	foreach(lc, tables)
@@ -332,7 +332,7 @@ tk_follow_joining_tables(const TkDefinition *d, const List *relids)
 	List	   *joined;
 	ListCell   *lc;
 
-	if (!tk_has_snapshots() || !tk_stores_all_bounds() || !tk_options_of(d)->snapshot)
+	if (!tk_options_of(d)->snapshot)
 		return;
 	joined = tk_filter_tables(d, tk_tables_below(relids), has_joined);
 

@@ -16,7 +16,6 @@
 #include "utils/lsyscache.h"
 
 #include "server/catalog/journal.h"
-#include "server/catalog/members.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
@@ -39,18 +38,10 @@ PG_FUNCTION_INFO_V1(tk_cancel_snapshot);
 static TkDefinition *
 find_pipeline(FunctionCallInfo fcinfo, const char *function)
 {
-	TkDefinition *d;
-
 	tk_check_may_define(function);
 	PreventCommandIfReadOnly(function);
 	SPI_connect();
-	d = tk_owned_definition(tk_required_name(fcinfo, 0, "pipeline"));
-	if (!OidIsValid(tk_own_table("snapshot")))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("existing rows can't be copied by version 1.0 of the extension"),
-				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
-	return d;
+	return tk_owned_definition(tk_required_name(fcinfo, 0, "pipeline"));
 }
 
 List *
@@ -176,8 +167,6 @@ tk_forget_copy(const TkDefinition *d, Oid relid)
 	List	   *tables = lcons_oid(relid, tk_sent_children(d->pipeline_id, relid));
 	ListCell   *lc;
 
-	if (!OidIsValid(tk_own_table("snapshot")))
-		return;					/* not before ALTER EXTENSION … UPDATE */
 	if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE)
 		tables = tk_leaves_of(relid);
 	foreach(lc, tables)
@@ -190,8 +179,7 @@ tk_forget_copy(const TkDefinition *d, Oid relid)
 void
 tk_forget_copy_later(const TkDefinition *d, Oid relid)
 {
-	if (OidIsValid(tk_own_table("copy_request")))
-		tk_request_later(d, tk_sent_leaves_of(d, relid), TK_REQUEST_FORGET, TK_REPEAT_AWAY);
+	tk_request_later(d, tk_sent_leaves_of(d, relid), TK_REQUEST_FORGET, TK_REPEAT_AWAY);
 }
 
 void
@@ -206,12 +194,6 @@ tk_cancel_snapshot(PG_FUNCTION_ARGS)
 {
 	change_copies(fcinfo, "cancel_snapshot()", cancel_snapshots);
 	PG_RETURN_VOID();
-}
-
-static bool
-wants_snapshots(const TkDefinition *d)
-{
-	return tk_has_snapshots() && tk_options_of(d)->snapshot;
 }
 
 /* The pipeline is locked, and whatever was asked for the table before wants no rows that this snapshot leaves out. */
@@ -237,7 +219,7 @@ tk_spares_detached(const TkDefinition *d, Oid relid)
 {
 	const ListCell *lc;
 
-	if (!wants_snapshots(d) || tk_options_of(d)->resend_history || get_rel_relispartition(relid))
+	if (!tk_options_of(d)->snapshot || tk_options_of(d)->resend_history || get_rel_relispartition(relid))
 		return false;
 	foreach(lc, tk_list_notes(TK_NOTE_MOVED))
 	{
@@ -252,7 +234,7 @@ tk_spares_detached(const TkDefinition *d, Oid relid)
 void
 tk_copy_joined(const TkDefinition *d, Oid relid)
 {
-	List	   *leaves = wants_snapshots(d) ? tk_sent_leaves_of(d, relid) : NIL;
+	List	   *leaves = tk_options_of(d)->snapshot ? tk_sent_leaves_of(d, relid) : NIL;
 	List	   *spared = tk_spares_detached(d, relid) ? tk_filter_tables(d, leaves, tk_owes_no_rows) : NIL;
 	ListCell   *lc;
 
@@ -266,7 +248,7 @@ tk_copy_joined(const TkDefinition *d, Oid relid)
 void
 tk_copy_attached(const TkDefinition *d, Oid relid)
 {
-	if (wants_snapshots(d))
+	if (tk_options_of(d)->snapshot)
 		tk_request_later(d, tk_request_locked_joins(d, tk_sent_leaves_of(d, relid), TK_REPEAT_NONE), TK_REQUEST_COPY,
 						 TK_REPEAT_WRITERS);
 }
@@ -274,7 +256,7 @@ tk_copy_attached(const TkDefinition *d, Oid relid)
 void
 tk_copy_returned(const TkDefinition *d, Oid relid)
 {
-	if (wants_snapshots(d))
+	if (tk_options_of(d)->snapshot)
 		tk_request_later(d, tk_sent_leaves_of(d, relid), TK_REQUEST_COPY, TK_REPEAT_AWAY);
 }
 
@@ -290,7 +272,7 @@ tk_follow_options(const TkDefinition *d, Oid relid, bool selection)
 {
 	ListCell   *lc;
 
-	foreach(lc, tk_has_snapshots() ? tk_sent_leaves_of(d, relid) : NIL)
+	foreach(lc, tk_sent_leaves_of(d, relid))
 	{
 		TkSnapshotEvent move = {.kind = TK_ON_MOVE,.repetition = TK_REPEAT_OPTIONS};
 		TkPublishers publishers;
@@ -301,7 +283,7 @@ tk_follow_options(const TkDefinition *d, Oid relid, bool selection)
 		if (snapshot->state == TK_SNAPSHOT_NONE || snapshot->state == TK_SNAPSHOT_DONE)
 		{
 			/* The table has just become an outbox, and its copy was still empty when it joined. */
-			if (wants_snapshots(d) && !snapshot->cancelled && tk_awaits_older_events(d, snapshot->table))
+			if (tk_options_of(d)->snapshot && !snapshot->cancelled && tk_awaits_older_events(d, snapshot->table))
 				join_now(d, snapshot->table, TK_REPEAT_OPTIONS);
 			continue;
 		}
@@ -339,8 +321,6 @@ tk_forget_unfinished_copies(const TkDefinition *d)
 	List	   *forgotten = NIL;
 	ListCell   *lc;
 
-	if (!tk_has_snapshots())
-		return;
 	(void) tk_carry_out_requests(d, InvalidOid);
 	foreach(lc, tk_load_unfinished_snapshots(d))
 	{

@@ -45,7 +45,6 @@
 #include "utils/relcache.h"
 #include "utils/syscache.h"
 
-#include "server/catalog/members.h"
 #include "server/catalog/proposals.h"
 #include "server/oids.h"
 #include "server/options/dated_options.h"
@@ -739,7 +738,7 @@ tk_warn_of_identity(const TkDefinition *d, const TkTableEntry *entry)
 {
 	Oid			relid = entry->relid;
 	uint64		kinds = TK_WARNING_BIT(TK_WARNING_NO_KEY) | TK_WARNING_BIT(TK_WARNING_KEY_NOT_LOGGED);
-	bool		is_reviewed = OidIsValid(tk_own_table("warning")) && (entry->ignored_warnings & kinds) == 0;
+	bool		is_reviewed = (entry->ignored_warnings & kinds) == 0;
 	Oid			publication = d->publication == NULL ? tk_publication_of_table(d, relid) : InvalidOid;
 	Relation	rel;
 
@@ -867,7 +866,6 @@ check_options(const TkDefinition *d, Oid relid, Jsonb *raw, bool owned, bool by_
 		published.columns = NIL;
 	tk_check_table_options(&published, what);
 	tk_check_partitioned(d, relid);
-	tk_check_version_of_options(raw);
 	tk_check_children(d, relid, table);
 	if (!by_rule)
 		tk_warn_of_unknown_renames(relid, &table->renames, &tk_options_of(d)->layout, what);
@@ -1184,7 +1182,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 		tk_warn_of_return(d, entry);
 	else
 		tk_warn_of_used_topic(d, relid);
-	if (tk_remembers_names() && tk_find_vacated(d, relid) != NULL)
+	if (tk_find_vacated(d, relid) != NULL)
 		tk_warn_of_repeated_events(d, relid, false);
 	tk_occupy_name(d, relid);
 	tk_copy_joined(d, relid);	/* now, while nobody else can write to it: who begins later is sent by the stream */
@@ -1287,7 +1285,7 @@ change_kept_options(const TkDefinition *d, Oid relid, Jsonb *change)
 static void
 refuse_stranger(const TkDefinition *d, Oid relid, Jsonb *change)
 {
-	const TkVacated *vacated = tk_remembers_names() ? tk_find_vacated(d, relid) : NULL;
+	const TkVacated *vacated = tk_find_vacated(d, relid);
 	const TkVacated *inherited = vacated != NULL && tk_hides_anything(vacated) ? vacated : NULL;
 	char	   *table = tk_qualified_name(relid);
 

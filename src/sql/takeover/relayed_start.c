@@ -16,12 +16,6 @@
 #include "server/relayed/relay_copies.h"
 #include "sql/takeover/relayed_start.h"
 
-bool
-tk_can_ask_source(void)
-{
-	return tk_has_relay() && get_attnum(tk_own_table("takeover"), "source_end") != InvalidAttrNumber;
-}
-
 Jsonb *
 tk_run_relayed_step(const char *sql, const char *first, const char *second, Jsonb *third)
 {
@@ -31,15 +25,11 @@ tk_run_relayed_step(const char *sql, const char *first, const char *second, Json
 	Datum		result;
 	bool		isnull;
 
-	if (!tk_can_ask_source())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("a pipeline needs version 1.5 of the extension to continue a relay's source"),
-				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
 	if (!superuser())
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("must be superuser to ask a relay's source")));
+	tk_check_named_tables(sql);
 	tk_begin_privileged(&saved);
 	if (SPI_execute_with_args(sql, third != NULL ? 3 : 2, types, values, NULL, false, 0) != SPI_OK_SELECT)
 		elog(ERROR, "could not execute \"%s\"", sql);

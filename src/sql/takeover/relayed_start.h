@@ -9,9 +9,6 @@
 
 #include "utils/jsonb.h"
 
-/* Is there a relay, with a catalog that has the functions for this? */
-extern bool tk_can_ask_source(void);
-
 /* Runs a query of one value for a superuser.  Returns NULL unless that is jsonb.  "third" may be NULL. */
 extern Jsonb *tk_run_relayed_step(const char *sql, const char *first, const char *second, Jsonb *third);
 

@@ -8,7 +8,6 @@
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 
-#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/warnings.h"
 #include "server/relayed/relay_copies.h"
@@ -38,11 +37,6 @@ change_options(Jsonb **options, const char *change)
 static void
 check_other_options(const JsonbValue *snapshot, const char *pipeline)
 {
-	if (!OidIsValid(tk_own_table("takeover")))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("option \"start_slot\" needs version 1.2 of the extension"),
-				 errhint("ALTER EXTENSION transactional_kafka UPDATE.")));
 	if (snapshot != NULL && strcmp(get_string(snapshot), "initial") == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),

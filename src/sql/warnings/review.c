@@ -19,7 +19,6 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/journal.h"
-#include "server/catalog/members.h"
 #include "server/catalog/proposals.h"
 #include "server/catalog/warning_hints.h"
 #include "server/oids.h"
@@ -232,7 +231,7 @@ tk_review_tables(const TkDefinition *d, const List *relids)
 	List	   *sent = NIL;
 	ListCell   *lc;
 
-	if (relids == NIL || IsBinaryUpgrade || !OidIsValid(tk_own_table("warning")))
+	if (relids == NIL || IsBinaryUpgrade)
 		return;
 	CommandCounterIncrement();
 	changed = tk_tables_below(relids);
@@ -256,7 +255,7 @@ tk_review_departed_tables(void)
 	Privileged	saved;
 	ListCell   *lc;
 
-	if (notes == NIL || !OidIsValid(tk_own_table("warning")))
+	if (notes == NIL || !OidIsValid(tk_catalog_oid()))
 		return;
 	tk_begin_section(&saved);
 	foreach(lc, notes)
@@ -276,8 +275,6 @@ tk_review_pipeline(const TkDefinition *d)
 	List	   *tables = NIL;
 	ListCell   *lc;
 
-	if (!OidIsValid(tk_own_table("warning")))
-		return;
 	foreach(lc, tk_find_rows("warning", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))))
 	{
 		Datum		table = tk_get_value(lfirst(lc), "table");

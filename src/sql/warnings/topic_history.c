@@ -25,7 +25,6 @@
 
 #include "server/catalog/journal.h"
 #include "server/catalog/kept_keys.h"
-#include "server/catalog/members.h"
 #include "server/catalog/warning_hints.h"
 #include "server/catalog/warning_messages.h"
 #include "server/catalog/warnings.h"
@@ -62,8 +61,6 @@ is_given_to_other(const TkDefinition *d, Oid relid, const char *topic)
 const TkRow *
 tk_find_written_topic(const TkDefinition *d, const char *topic)
 {
-	if (!OidIsValid(tk_own_table("written_topic")))
-		return NULL;
 	return tk_find_row("written_topic",
 					   TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic))));
 }
@@ -78,11 +75,9 @@ tk_has_just_joined(const TkDefinition *d, Oid relid)
 static List *
 find_dropped_writers(const char *topic)
 {
-	List	   *rows = NIL;
+	List	   *rows = tk_find_rows("written_topic", TK_CELLS(TK_CELL("topic", CStringGetTextDatum(topic))));
 	ListCell   *lc;
 
-	if (OidIsValid(tk_own_table("written_topic")))
-		rows = tk_find_rows("written_topic", TK_CELLS(TK_CELL("topic", CStringGetTextDatum(topic))));
 	foreach(lc, rows)
 	{
 		const TkDefinition *writer = tk_definition_by_id(DatumGetInt32(tk_get_value(lfirst(lc), "pipeline_id")));
@@ -206,7 +201,7 @@ is_successor(const TkSentTable *table)
 {
 	const TkVacated *vacated;
 
-	if (table->d->publication != NULL || !tk_remembers_names())
+	if (table->d->publication != NULL)
 		return false;
 	vacated = tk_find_vacated(table->d, table->relid);
 	return vacated != NULL && OidIsValid(vacated->relid) && vacated->relid != table->relid;
@@ -250,7 +245,7 @@ tk_warn_of_absence(const TkSentTable *table)
 static bool
 has_name_with_rows(const TkSentTable *table)
 {
-	const TkVacated *vacated = tk_remembers_names() ? tk_find_vacated(table->d, table->relid) : NULL;
+	const TkVacated *vacated = tk_find_vacated(table->d, table->relid);
 
 	return vacated != NULL && vacated->had_rows && !tk_has_option(vacated->options, "topic") &&
 		table->entry->settings.topic == NULL;
@@ -414,8 +409,6 @@ tk_report_abandoned_topics(const TkDefinition *d)
 {
 	ListCell   *lc;
 
-	if (!OidIsValid(tk_own_table("warning")))
-		return;
 	foreach(lc, tk_find_rows("warning", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))))
 	{
 		const TkRow *row = lfirst(lc);

@@ -9,7 +9,7 @@ use TransactionalKafka;
 
 my $node = new_node('main');
 my $columns = '(id int PRIMARY KEY, pan text, n text)';
-query($node, q(CREATE EXTENSION transactional_kafka VERSION '1.4'));
+query($node, 'CREATE EXTENSION transactional_kafka');
 create_server($node);
 
 sub script_of
@@ -51,12 +51,12 @@ CREATE TABLE pay_1 PARTITION OF pay FOR VALUES FROM (0) TO (10);
 CREATE PUBLICATION dbz_publication FOR ALL TABLES;
 SQL
 
-# Before version 1.5 a list of names becomes masks, and a pattern becomes the option columns.
-translate('moved_mask', 'table.include.list=.*[.]t', 'column.exclude.list=' . join ',', map { "$_.t.pan" } @schemas);
-translate('moved_list', 'table.include.list=.*[.]t', 'column.exclude.list=.*[.]pan');
-query($node, 'ALTER EXTENSION transactional_kafka UPDATE');
+# If a setting is too long for a rule, a list of names becomes masks, and a pattern becomes the option columns.
+my $too_long = 'column.exclude.list=' . join '', map { "nowhere.t.column_$_," } 1 .. 600;
+translate('moved_mask', 'table.include.list=.*[.]t', $too_long . join ',', map { "$_.t.pan" } @schemas);
+translate('moved_list', 'table.include.list=.*[.]t', "$too_long.*[.]pan");
 translate('moved_rule', 'table.include.list=.*[.]t', 'column.exclude.list=.*[.]pan');
-is( query($node, <<'SQL'), "moved_list|columns|5\nmoved_mask|mask|5", 'only the old scripts give options to tables');
+is( query($node, <<'SQL'), "moved_list|columns|5\nmoved_mask|mask|5", 'only long settings give options to tables');
 SELECT name, option, count(*) FROM kafka.pipeline JOIN kafka.pipeline_table t USING (pipeline_id),
 	jsonb_object_keys(t.options) option GROUP BY 1, 2 ORDER BY 1
 SQL

@@ -1,4 +1,4 @@
-# After an update of the extension, a pipeline also watches the ids that the topics of idle tables have already.
+# A pipeline also watches the ids in the topics of idle tables if it has stored no schemas, as releases before 1.4 did.
 # After a change of the format, the warning and the stop have one remedy for all tables.
 use strict;
 use warnings;
@@ -13,19 +13,20 @@ my $node = new_node('main');
 my $registry = SchemaRegistry->new(compatibility => 'BACKWARD');
 my $shown = q(SELECT string_agg("table" || ' ' || kind, ', ' ORDER BY "table"::text) FROM kafka.warnings);
 
-query($node, q(DROP EXTENSION IF EXISTS transactional_kafka; CREATE EXTENSION transactional_kafka VERSION '1.3'));
+query($node, 'CREATE EXTENSION IF NOT EXISTS transactional_kafka');
 create_server($node, options => { 'schema.registry.url' => $registry->url });
 query($node, join '', map { "CREATE TABLE $_ (id int PRIMARY KEY);" } qw(a b unwritten));
 create_pipeline($node, 'earlier', tables => [qw(a b unwritten)],
 	options => { format => 'avro', tables => { b => { topic => 'earlier.own' } } });
 query($node, 'INSERT INTO a VALUES (1); INSERT INTO b VALUES (1); ALTER TABLE a ADD n int; INSERT INTO a VALUES (2)');
 settle($node, 'earlier');
-query($node, 'ALTER TABLE b ADD unsent int; ALTER EXTENSION transactional_kafka UPDATE');
+query($node, q(CALL kafka.pause('earlier')));
+query($node, 'ALTER TABLE b ADD unsent int; DELETE FROM kafka.written_schema');
+query($node, q(CALL kafka.resume('earlier')));
 
 my $stored = q(SELECT string_agg(s, ' ' ORDER BY s) FROM kafka.written_schema, convert_from(subject, 'UTF8') s);
 is((wait_until { query($node, $stored) } 'stored schemas') =~ s/earlier\.//gr,
 	'own-key own-value public.a-key public.a-value public.a-value', 'all versions that records have are stored');
-is(logged($node, qr/restarts: the extension was updated to version/), 1, '... after a restart that the log explains');
 foreach my $query ('', '?permanent=true')
 {
 	($registry->ask(DELETE => "subjects/earlier.own-value$query"))[0] == 200 or die "the subject stays\n";

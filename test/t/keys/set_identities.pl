@@ -109,13 +109,6 @@ is($warning, 'table aside.log has no key, and its topic "set_identities_compacte
 	'add_table() asks Kafka whether the topic of a table without a key is compacted');
 is(warnings_of($node, sprintf $adding, 'set_identities_retained'), '', '... and says nothing of another topic');
 
-query($node, 'CREATE DATABASE old');
-query($node, q(CREATE EXTENSION transactional_kafka VERSION '1.2'), database => 'old');
-create_server($node, database => 'old');
-my (undef, undef, $refusal) = $node->psql('old',
-	q(CALL kafka.create_pipeline('old', 'kafka', options => '{"set_replica_identity": true}')));
-like($refusal, qr/needs version 1\.3 of the extension\nHINT:  ALTER EXTENSION/, 'an older catalog refuses the option');
-
 unless (is_check_all())
 {
 	done_testing();

@@ -142,11 +142,6 @@ if (is_check_all())
 	is(query($relay, 'SELECT count(*) FROM visits') . ' ' . list_ids('visits'), "$visits @{[ 1 .. $visits ]}",
 		'a change of the option fills the copy, and sends no row again');
 
-	query($relay, 'CREATE DATABASE older');
-	like(($relay->psql('older', q(CREATE EXTENSION transactional_kafka VERSION '1.6';
-		CALL kafka.create_relay('au', '', options => '{"store": "auto"}'))))[2], qr/needs version 1.7/,
-		'an older catalog refuses "auto"');
-
 	query($source, 'DROP TABLE logs');
 	is(set_store('true') . list_stored(), 'growing guarded links orders uniques visits', 'true stores all tables');
 	my $file = query($relay, q(SELECT pg_relation_filenode('guarded')));

@@ -1,4 +1,4 @@
-# The schemas of a relay's records across an update and the loss of the relay: the defaults of columns, and the
+# The schemas of a relay's records across the loss of the relay: the defaults of columns, and the
 # numbers of Protobuf's fields. debezium/value_modes.pl compares the defaults of a new pipeline with Debezium's.
 use strict;
 use warnings;
@@ -21,10 +21,9 @@ my %options  = (
 
 sub begin_relay
 {
-	my ($name, $version) = @_;
+	my ($name) = @_;
 	my $relay = new_node($name, "wal_retrieve_retry_interval = 200ms\nmax_worker_processes = 16\n");
 
-	query($relay, "CREATE EXTENSION transactional_kafka VERSION '$version'") if $version;
 	create_server($relay, options => { 'schema.registry.url' => $registry->url });
 	create_relay($relay, 'rs', $source, q(options => '{"store": false, "confirm": "kafka", "adopt": true}'));
 	return $relay;
@@ -75,13 +74,17 @@ CREATE TABLE members (id int PRIMARY KEY, fax text, email text, phone text);
 CREATE TABLE trailing_drop (id int PRIMARY KEY, pin text);
 SQL
 my $order = 'DELETE FROM orders; INSERT INTO orders (id, seen) VALUES (1, NULL)';
-my $old   = begin_relay('old', '1.7');
+my $old   = begin_relay('old');
 create($old, qw(rs_schema rs_replace rs_proto));
+
+# The migration marks the pipelines of 1.7 like this.
+query($old, "CALL kafka.pause('$_')") foreach qw(rs_schema rs_replace);
+query($old, 'UPDATE kafka.pipeline SET has_source_defaults = false');
+query($old, "CALL kafka.resume('$_')") foreach qw(rs_schema rs_replace);
 migrate($old, "$order; INSERT INTO members VALUES (1); INSERT INTO trailing_drop VALUES (1)");
 my %keys = map { $_ => describe_last($_)->[0] } qw(rs_schema rs_replace);
 unlike($keys{rs_schema}, qr/default/, 'the serial key of a pipeline of 1.7 has no default');
 
-query($old, 'ALTER EXTENSION transactional_kafka UPDATE');
 create($old, 'rs_new');
 migrate($old, $order);
 $keys{rs_new} = describe_last('rs_new')->[0];
@@ -100,7 +103,7 @@ sub has_defaults
 	return;
 }
 
-has_defaults('after the update');
+has_defaults('on the first relay');
 migrate($old, 'ALTER TABLE members DROP fax; ALTER TABLE trailing_drop DROP pin; '
 	  . 'INSERT INTO members VALUES (2); INSERT INTO trailing_drop VALUES (2)');
 is(list_numbers('members'), 'id=1 email=3 phone=4', 'a dropped column leaves a gap in the numbers');

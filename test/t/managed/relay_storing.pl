@@ -60,12 +60,8 @@ CREATE TABLE aside.events (LIKE outbox INCLUDING ALL);
 INSERT INTO aside.events VALUES (1), (2);
 CREATE TABLE aside.late (LIKE items INCLUDING ALL);
 SQL
-query($relay, 'CREATE DATABASE older');
-like(($relay->psql('older', q(CREATE EXTENSION transactional_kafka VERSION '1.5';
-	CALL kafka.create_relay('st', '', options => '{"store": false}'))))[2], qr/needs version 1.6/,
-	'an older catalog refuses the option');
 is(query($relay, q(SELECT kafka.prepare_source_sql('st', 'reader', options => '{"store": false}')
-	= kafka.prepare_source_sql('st', 'reader'))), 't', "the source's script does not depend on it");
+	= kafka.prepare_source_sql('st', 'reader'))), 't', "the source's script does not depend on the option store");
 create_relay($relay, 'st', $source, q(include => 'public\..*', options => '{"store": "public.kept"}'));
 like(set_store('"public.kept,public.items"'), qr/ERROR.*matches no table/, 'a slip in the pattern empties no copy');
 like(set_store('"public.Kept"'), qr/Perhaps you meant "public\[\.\]kept"/, '... and gets the likely spelling');

@@ -194,20 +194,6 @@ foreach my $name (qw(heir_plain heir_true))
 }
 is(query($relay, q(SELECT pipeline, kind FROM kafka.warnings WHERE pipeline <> 'heir')), '', '... gives no warning');
 
-# A relay of version 1.4 can take over after its update, which brings the defaults and reads no table.
-query($relay, 'CREATE DATABASE older');
-my @older = (database => 'older');
-my $list_defaults = q(SELECT count(*) FROM pg_attrdef WHERE adrelid = 'orders'::regclass);
-query($relay, $_, @older) foreach q(CREATE EXTENSION transactional_kafka VERSION '1.4'),
-  'CREATE SERVER kafka FOREIGN DATA WRAPPER transactional_kafka OPTIONS ("bootstrap.servers" ' . quote(broker()) . ')',
-  "CALL kafka.create_relay('older', " . quote(address_of($source)) . ", 'public[.]orders')";
-fails_with($relay, q(CALL kafka.create_pipeline('heir_older', 'kafka', options => '{"start_slot": "debezium"}')),
-	qr/needs version 1.5.*ALTER EXTENSION/s, 'a takeover needs the update', 'older');
-my $doubts = query($relay, 'SELECT doubts FROM kafka.relay_table', @older);
-query($relay, 'ALTER EXTENSION transactional_kafka UPDATE', @older);
-wait_until { query($relay, $list_defaults, @older) } 'the default of the key';
-is(query($relay, 'SELECT doubts FROM kafka.relay_table', @older), $doubts, '... which causes no comparison');
-
 $relay->stop;
 $source->stop;
 done_testing();

@@ -176,28 +176,5 @@ query($relay, q(SELECT kafka.alter_pipeline('history_cut', '{"resend_history": t
 becomes($relay, q(SELECT kind FROM kafka.warnings WHERE kind = 'rewritten'), '',
 	'without the option auto_repair settles the warnings that have stayed');
 
-# The catalog of version 1.6 can't tell that a rewrite is the only cause of a doubt.
-if (is_check_all())
-{
-	my @older = (database => 'older');
-
-	query($_, 'CREATE DATABASE older') foreach $source, $relay;
-	query($source, "CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'a'), (2, 'a')", @older);
-	query($relay, <<"SQL", @older);
-CREATE EXTENSION transactional_kafka VERSION '1.6';
-CREATE SERVER kafka FOREIGN DATA WRAPPER transactional_kafka OPTIONS ("bootstrap.servers" '@{[ broker() ]}');
-SQL
-	query($relay, "CALL kafka.create_relay('older', " . quote(address_of($source, 'older'))
-		. q[, options => '{"store": false}')], @older);
-	query($relay, "SELECT kafka.wait_for_relay('older')", @older);
-	create_pipeline($relay, 'history_older', tables => ['t'], @older,
-		options => { auto_repair => 'all', resend_history => \0, snapshot => 'none' });
-	query($source, "UPDATE t SET v = 'b' WHERE id = 1; ALTER TABLE t ADD n int DEFAULT 1", @older);
-	becomes($relay, 'SELECT repaired FROM kafka.verifications', 1, 'an older catalog limits a repair', @older);
-	query($source, 'ALTER TABLE t ALTER v TYPE text USING upper(v)', @older);
-	becomes($relay, 'SELECT repaired FROM kafka.verifications', 2, 'an older relay sends all rows after a rewrite',
-		@older);
-}
-
 $_->stop foreach $relay, $source;
 done_testing();

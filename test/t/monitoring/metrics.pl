@@ -117,12 +117,6 @@ SQL
 	is(as_exporter($node, $queries{$_}, database => 'other'), '', "$_ has no row without a relay")
 	  foreach grep { /_relay/ } sort keys %queries;
 
-	query($node, 'CREATE DATABASE older');
-	query($node, q(CREATE EXTENSION transactional_kafka VERSION '1.3'), database => 'older');
-	like(as_exporter($node, "SELECT count(*) FROM ($queries{$_}) q", database => 'older'), /_relay/ ? qr/^0$/ : qr/^\d+$/,
-		"$_ runs on the catalog of 1.3")
-	  foreach sort keys %queries;
-
 	my $seen = "SELECT database_id, relay FROM ($queries{transactional_kafka_seen}) q";
 	my ($id) = as_exporter($node, $seen) =~ /^(\d+\.\d+)\|metered$/;
 	query($node, q(CALL kafka.drop_relay('metered')));

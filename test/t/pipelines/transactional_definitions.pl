@@ -207,23 +207,5 @@ subtest 'a script can run twice' => sub {
 	leaves_nothing('no trace');
 };
 
-subtest 'grants of older versions cover the variants' => sub {
-	query($node, 'CREATE ROLE granted REPLICATION; CREATE ROLE revoked REPLICATION; CREATE DATABASE old');
-	query($node, <<'SQL', database => 'old');
-CREATE EXTENSION transactional_kafka VERSION '1.1';
-REVOKE EXECUTE ON PROCEDURE kafka.create_pipeline, kafka.drop_pipeline FROM PUBLIC;
-GRANT EXECUTE ON PROCEDURE kafka.create_pipeline(name, name, regclass[], name, jsonb), kafka.drop_pipeline(name)
-	TO granted;
-ALTER EXTENSION transactional_kafka UPDATE;
-SQL
-	create_server($node, database => 'old');
-	query($node, 'GRANT USAGE ON FOREIGN SERVER kafka TO PUBLIC', database => 'old');
-	foreach my $call (q(create_pipeline_if_not_exists('tx_old', 'kafka')), q(drop_pipeline_if_exists('tx_old')))
-	{
-		fails_with($node, "SET ROLE revoked; CALL kafka.$call", qr/permission denied for procedure/, "no $call", 'old');
-		is($node->psql('old', "SET ROLE granted; BEGIN; CALL kafka.$call; COMMIT"), 0, 'unless it was granted');
-	}
-};
-
 $node->stop;
 done_testing();

@@ -1,5 +1,5 @@
 # Logical replication carries no key of produce(), also where the extension's tables aren't hidden from decoding, as in
-# PostgreSQL 19. The key reaches a standby, and messages from before the update are sent. produce/forgery.pl proves that
+# PostgreSQL 19. The key reaches a standby, and messages from before a rotation are sent. produce/forgery.pl proves that
 # signing_keys() computes the real keys.
 use strict;
 use warnings;
@@ -58,20 +58,18 @@ SQL
 	query($node, q(SELECT pg_drop_replication_slot('decoded')), @source);
 };
 
-subtest 'an update, and a failover' => sub {
+subtest 'a new key, and a failover' => sub {
 	my $produce = sub { query($_[0], "SELECT kafka.produce('key_secret_produced', '$_[1]')") };
 
-	query($node, q(CREATE EXTENSION transactional_kafka VERSION '1.1'));
+	query($node, 'CREATE EXTENSION transactional_kafka');
 	create_server($node);
 	create_pipeline($node, 'key_secret');
-	is(query($node, 'SELECT kafka.rotate_key()'), 2, 'a key of 1.1 can be rotated');
-	wait_until { query($node, 'SELECT min(key_id) FROM kafka.produce_key') eq '2' } 'the end of the first key';
 	my $standby = new_standby($node, 'standby', 'key_secret');
 	query($node, q(CALL kafka.pause('key_secret')));
 	$produce->($node, 'old');
-	query($node, 'ALTER EXTENSION transactional_kafka UPDATE');
+	is(query($node, 'SELECT kafka.rotate_key()'), 2, 'the key can be rotated during a pause');
 	query($node, q(CALL kafka.resume('key_secret')));
-	wait_until { query($node, 'SELECT key_id, length(key) FROM kafka.produce_key') eq '3|33' } 'a seed to replace the key of 1.1';
+	wait_until { query($node, 'SELECT key_id, length(key) FROM kafka.produce_key') eq '2|33' } 'the end of the old key';
 
 	query($node, q(CALL kafka.pause('key_secret')));
 	$produce->($node, 'new');

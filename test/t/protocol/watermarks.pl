@@ -191,15 +191,4 @@ subtest 'more partitions than a record can name' => sub {
 	is_deeply($watermark->{offsets}, { $topic => { map { ($_ => 1) } 0 .. $partitions - 1 } }, 'they have all offsets');
 };
 
-subtest 'a catalog that stores no topics' => sub {
-	query($node, q(CALL kafka.drop_pipeline('parts')));
-	query($node, q(DROP EXTENSION transactional_kafka CASCADE; CREATE EXTENSION transactional_kafka VERSION '1.1'));
-	create_server($node);
-	fails_with($node, q(CALL kafka.create_pipeline('marks_old', 'kafka', options => '{"watermark_interval": "1s"}')),
-		qr/watermarks need .* version 1\.2 or later.*ALTER EXTENSION/s, 'the pipeline stops');
-	query($node, 'ALTER EXTENSION transactional_kafka UPDATE');
-	query($node, q(CALL kafka.resume('marks_old')));
-	is_deeply(await_watermark($node, 'marks_old')->{offsets}, {}, 'after the update it sends watermarks');
-};
-
 done_testing();

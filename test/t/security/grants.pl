@@ -1,4 +1,4 @@
-# Grants on the extension's tables hold after an update. Membership in pg_read_all_data is no such grant.
+# Grants on the extension's tables let a role see their rows. Membership in pg_read_all_data is no such grant.
 use strict;
 use warnings;
 
@@ -16,7 +16,7 @@ sub sees_rows
 }
 
 query($node, <<'SQL');
-CREATE EXTENSION transactional_kafka VERSION '1.1';
+CREATE EXTENSION transactional_kafka;
 CREATE ROLE granted;
 CREATE ROLE heir IN ROLE granted;
 CREATE ROLE in_part;
@@ -27,7 +27,6 @@ CREATE ROLE nobody;
 GRANT SELECT ON ALL TABLES IN SCHEMA kafka TO granted;
 GRANT SELECT (pipeline_id) ON kafka.checkpoint, kafka.pipeline_state TO in_part;
 GRANT CREATE ON SCHEMA public TO granted, reader;
-ALTER EXTENSION transactional_kafka UPDATE;
 SQL
 create_server($node);
 table_pipeline($node, 'grants');

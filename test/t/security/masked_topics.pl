@@ -30,7 +30,7 @@ sub last_one_warns
 	return;
 }
 
-query($node, 'CREATE DATABASE own; CREATE DATABASE everything; CREATE DATABASE updated');
+query($node, 'CREATE DATABASE own; CREATE DATABASE everything');
 create_server($node, database => $_) foreach qw(own everything);
 
 #
@@ -193,24 +193,5 @@ consume_until('topics_child.public.child', 1);
 query($node, q(SELECT kafka.set_table('topics_child', 'parent', '{"mask": null}')), database => 'own');
 is(query($node, q(SELECT kind FROM kafka.warnings WHERE "table"::text ~ 'child'), database => 'own'),
 	'rows_missing', "set_table() on a parent warns that its child's topic lacks the column");
-
-#
-# Masks that were set before the update to version 1.2
-#
-query($node, <<"SQL", database => 'updated');
-CREATE EXTENSION transactional_kafka VERSION '1.1';
-CREATE TABLE users $columns;
-SQL
-create_server($node, database => 'updated');
-create_pipeline(
-	$node, 'topics_updated',
-	database => 'updated',
-	tables   => ['users'],
-	options  => { tables => { users => { mask => { email => 'omit' } } } });
-last_one_warns(
-	'the update learns of the masks that exist', 'updated', 'users',
-	'ALTER EXTENSION transactional_kafka UPDATE',
-	"DROP TABLE users; CREATE TABLE users $columns",
-	q(SELECT kafka.add_table('topics_updated', 'users')));
 
 done_testing();

@@ -24,7 +24,7 @@ sub has_topic
 	return logged($node, qr/created topic "\Q$topic\E"/);
 }
 
-query($node, 'CREATE DATABASE own; CREATE DATABASE old; CREATE ROLE keeper REPLICATION');
+query($node, 'CREATE DATABASE own; CREATE ROLE keeper REPLICATION');
 create_server($node, database => $_) foreach qw(postgres own);
 
 #
@@ -100,10 +100,6 @@ my $trial = q(BEGIN; CALL kafka.create_pipeline('trial', 'kafka', options => '{"
 my %notices = map { $_ => ($node->psql('postgres', sprintf $trial, $_))[2] } qw(users public.users);
 like($notices{users}, qr/NOTICE:  no table matches/, 'a pattern that lacks the schema is noticed');
 unlike($notices{'public.users'}, qr/no table matches|ERROR/, '... and one that matches is not');
-query($node, q(CREATE EXTENSION transactional_kafka VERSION '1.1'), database => 'old');
-create_server($node, database => 'old');
-fails_with($node, q(CALL kafka.create_pipeline('old', 'kafka', options => '{"include": "a"}')),
-	qr/needs version 1.2/, 'so are patterns before the update', 'old');
 query($node, q(CALL kafka.drop_pipeline('filtered')));
 
 #

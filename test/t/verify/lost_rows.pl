@@ -116,80 +116,68 @@ SQL
 	query($node, q(CALL kafka.drop_pipeline('proof_moved')));
 };
 
-# The library stores events that version 1.3 didn't, so the test removes these from its catalog.
-subtest 'unlogged tables, and the update from 1.3' => sub {
-	my @old = (database => 'old');
+subtest 'unlogged tables' => sub {
+	my @crashes = (database => 'crashes');
 
-	query($node, 'CREATE DATABASE old');
-	query($node, q(CREATE EXTENSION transactional_kafka VERSION '1.3'), @old);
-	create_server($node, @old);
-	query($node, create_sql(qw(before_update swapped trimmed crashed renamed parked)), @old);
-	query($node, 'CREATE PUBLICATION everything FOR ALL TABLES', @old);
-	create_pipeline($node, 'proof_old', publication => 'everything', options => { topic_partitions => 1 }, @old);
-	query($node, <<'SQL', @old);
-ALTER TABLE before_update SET UNLOGGED;
-DELETE FROM kafka.kept_keys;
-DROP TABLE swapped;
-CREATE TABLE swapped (id int PRIMARY KEY);
-SELECT kafka.dismiss_warnings('proof_old', 'swapped');
-ALTER EXTENSION transactional_kafka UPDATE;
-SELECT kafka.alter_pipeline('proof_old', '{"auto_repair": "all"}');
+	query($node, 'CREATE DATABASE crashes');
+	query($node, q(CREATE EXTENSION transactional_kafka), @crashes);
+	create_server($node, @crashes);
+	query($node, create_sql(qw(trimmed crashed renamed parked)), @crashes);
+	query($node, 'CREATE PUBLICATION everything FOR ALL TABLES', @crashes);
+	create_pipeline($node, 'proof_unlogged', publication => 'everything', options => { topic_partitions => 1 }, @crashes);
+	query($node, <<'SQL', @crashes);
+SELECT kafka.alter_pipeline('proof_unlogged', '{"auto_repair": "all"}');
 ALTER TABLE crashed SET UNLOGGED;
 ALTER TABLE renamed RENAME TO aside;
 ALTER TABLE aside SET UNLOGGED;
 ALTER TABLE parked RENAME TO away;
 SQL
-	settle($node, 'proof_old', @old);
+	settle($node, 'proof_unlogged', @crashes);
 	crash($node);
 	$node->start;
-	query($node, <<'SQL', @old);
+	query($node, <<'SQL', @crashes);
 ALTER TABLE trimmed SET UNLOGGED;
 DELETE FROM trimmed WHERE id = 1;
 ALTER TABLE trimmed SET LOGGED;
 ALTER TABLE crashed SET LOGGED;
 ALTER TABLE aside SET LOGGED;
-SELECT kafka.dismiss_warnings('proof_old', 'aside');
+SELECT kafka.dismiss_warnings('proof_unlogged', 'aside');
 ALTER TABLE aside RENAME TO renamed;
 DELETE FROM away WHERE id = 2;
 ALTER TABLE away RENAME TO parked;
-SELECT kafka.dismiss_warnings('proof_old', t, 'renamed') FROM unnest('{renamed, parked}'::regclass[]) t;
-ALTER TABLE before_update SET LOGGED;
-INSERT INTO swapped VALUES (3);
-TRUNCATE swapped;
+SELECT kafka.dismiss_warnings('proof_unlogged', t, 'renamed') FROM unnest('{renamed, parked}'::regclass[]) t;
 SQL
-	warnings_become($node, <<"END", 'a crash may have emptied an unlogged table, and older events still count', @old);
-before_update unlogged: $replaced
+	warnings_become($node, <<"END", 'a crash may have emptied an unlogged table', @crashes);
 crashed unlogged: $replaced
 renamed replaced: $replaced
-swapped truncated: $replaced
 END
-	is(list_deleted_keys(map { "proof_old.public.$_" } qw(before_update crashed renamed swapped)), '',
+	is(list_deleted_keys(map { "proof_unlogged.public.$_" } qw(crashed renamed)), '',
 		'... so keys stay, also if the table had another name');
-	is(list_deleted_keys('proof_old.public.parked'), '{"id":2}', 'another name alone loses no rows');
-	is(list_deleted_keys('proof_old.public.trimmed'), '{"id":1}', 'without a crash they are deleted');
-	query($node, q(SELECT kafka.set_table('proof_old', t, '{"auto_delete": ["replaced"]}') )
-		  . q(FROM unnest('{before_update, crashed, renamed, swapped}'::regclass[]) t), @old);
-	warnings_become($node, '', 'the option auto_delete lets the others go', @old);
-	is(list_deleted_keys('proof_old.public.crashed'), '{"id":1} {"id":2}', '... from the topic');
+	is(list_deleted_keys('proof_unlogged.public.parked'), '{"id":2}', 'another name alone loses no rows');
+	is(list_deleted_keys('proof_unlogged.public.trimmed'), '{"id":1}', 'without a crash they are deleted');
+	query($node, q(SELECT kafka.set_table('proof_unlogged', t, '{"auto_delete": ["replaced"]}') )
+		  . q(FROM unnest('{crashed, renamed}'::regclass[]) t), @crashes);
+	warnings_become($node, '', 'the option auto_delete lets the others go', @crashes);
+	is(list_deleted_keys('proof_unlogged.public.crashed'), '{"id":1} {"id":2}', '... from the topic');
 };
 
 subtest 'a dump is restored' => sub {
-	my @old = (database => 'old');
+	my @crashes = (database => 'old');
 	my @restored = (database => 'restored');
 	my $dump = $node->basedir . '/dump.sql';
 
 	$node->command_ok([ 'pg_dump', '-f', $dump, $node->connstr('old') ], 'pg_dump');
-	query($node, 'INSERT INTO crashed VALUES (7)', @old);
-	settle($node, 'proof_old', @old);
+	query($node, 'INSERT INTO crashed VALUES (7)', @crashes);
+	settle($node, 'proof_unlogged', @crashes);
 	query($node, 'DROP DATABASE old WITH (FORCE)');
 	query($node, 'CREATE DATABASE restored');
 	$node->command_ok([ 'psql', '-Xq', '-v', 'ON_ERROR_STOP=1', '-f', $dump, $node->connstr('restored') ], 'psql');
-	query($node, q(CALL kafka.resume('proof_old')), @restored);
-	settle($node, 'proof_old', @restored);
-	query($node, q(SELECT kafka.dismiss_warnings('proof_old'); INSERT INTO crashed VALUES (8)), @restored);
+	query($node, q(CALL kafka.resume('proof_unlogged')), @restored);
+	settle($node, 'proof_unlogged', @restored);
+	query($node, q(SELECT kafka.dismiss_warnings('proof_unlogged'); INSERT INTO crashed VALUES (8)), @restored);
 	query($node, 'TRUNCATE crashed', @restored);
 	warnings_become($node, qr/\Acrashed truncated: $history\z/, 'not even auto_delete lets keys go', @restored);
-	is(list_deleted_keys('proof_old.public.crashed'), '{"id":1} {"id":2}', '... so the later row stays in the topic');
+	is(list_deleted_keys('proof_unlogged.public.crashed'), '{"id":1} {"id":2}', '... so the later row stays in the topic');
 };
 
 done_testing();

@@ -96,23 +96,5 @@ ok($call->{run}->finish, 'a repair begins again if records expire before it has 
 is(verification($node, 'expiring', 't'), 'expired: 1 expired', '... and then judges what is left');
 is(scalar(() = read_bytes('expiring.public.t')), 0, '... without deleting the key of the new row');
 
-#
-# The catalog of version 1.2
-#
-query($node, 'CREATE DATABASE older');
-query($node, <<"SQL", database => 'older');
-CREATE EXTENSION transactional_kafka VERSION '1.2';
-CREATE SERVER kafka FOREIGN DATA WRAPPER transactional_kafka OPTIONS ("bootstrap.servers" '@{[ broker() ]}');
-CREATE TABLE older (id int PRIMARY KEY); INSERT INTO older VALUES (1);
-SQL
-create_pipeline($node, 'expiring_older', tables => ['older'], database => 'older',
-	options => { topic_partitions => 1, tables => { older => { topic => 'expiring.public.older' } } });
-expire('older');
-verify($node, 'expiring_older', 'older', database => 'older');
-like(query($node, 'SELECT result, reason FROM kafka.verifications', database => 'older'),
-	qr/^expired\|the records of 1 rows have expired/, 'before the update of the extension the reason has the count');
-fails_with($node, q(SELECT kafka.alter_pipeline('expiring_older', '{"auto_repair": "rows"}')),
-	qr/needs version 1.3 of the extension\nHINT:  ALTER EXTENSION/, '... and auto_repair is refused', 'older');
-
 $node->stop;
 done_testing();
