@@ -399,21 +399,22 @@ FROM unnest(ARRAY['message.prefix.exclude.list=beat,noise.*', 'message.prefix.in
 
 -- A setting that is too long for a rule becomes masks, or lists of today's columns if a pattern could match later ones.
 DROP TABLE shop.parts, shop.pairs;
-SELECT string_agg(',nowhere.t.column_' || n, '') AS long FROM generate_series(1, 600) n \gset
-SELECT substring(pg_temp.script('column.exclude.list=shop.people.pin' || :'long') from 'The script names.*again');
-SELECT pg_temp.options(:'schemaless'
-	|| E'column.truncate.to.1.chars=shop.people.name\ncolumn.exclude.list=shop.people.pin' || :'long');
-SELECT pg_temp.options(E'table.include.list=shop.p.*\ncolumn.blacklist=.*\\\\.pin.*' || :'long');
+SELECT repeat(',shop.people.pin', 700) AS pins, repeat(',shop.people.id', 700) AS ids \gset
+SELECT substring(pg_temp.script(E'table.include.list=shop.people\ncolumn.exclude.list=shop.people.pin' || :'pins')
+	from 'The script names.*again');
+SELECT pg_temp.options(:'schemaless' || E'table.include.list=shop.people\n'
+	|| E'column.truncate.to.1.chars=shop.people.name\ncolumn.exclude.list=shop.people.pin' || :'pins');
+SELECT pg_temp.options(E'table.include.list=shop.p.*\ncolumn.blacklist=.*\\\\.pin.*' || :'pins');
 SELECT pg_temp.options(E'table.include.list=shop.(orders|people)\n'
-	'column.include.list=shop.orders.*,shop.people.(id|name)' || :'long');
+	'column.include.list=shop.orders.*,shop.people.(id|name)' || :'ids');
 
 -- Later columns are sent only if it is certain that the connector would send them. All of these take today's.
 SELECT pattern, pg_temp.script(E'table.include.list=audit.log\ncolumn.include.list=' || replace(pattern, '\', '\\')
-	|| :'long') ~ '"columns": \["line"\]' AS listed
+	|| :'ids') ~ '"columns": \["line"\]' AS listed
 FROM unnest(ARRAY['.*', 'audit\.log\..+', '(shop|audit)\.[^.]+\.(.*)$', 'x,\Qaudit.log.\E.*',
 	'audit\.log\.(?!secret).*', '(?!.*secret).*', 'audit\.log\.[^s].*', 'audit\.log\.[^s]*', '.*(?<!secret)',
 	'audit\.log\..?.?.?.?', 'audit\.log\.[^s]*|x.*', 'audit\.log\.[^s]*\.*', 'audit\.log\.(line|$).*']) pattern;
-SELECT pg_temp.script(E'table.include.list=shop.people\ncolumn.exclude.list=' || pattern || :'long')
+SELECT pg_temp.script(E'table.include.list=shop.people\ncolumn.exclude.list=' || pattern || :'pins')
 	~ '"columns"' AS listed
 FROM unnest(ARRAY['shop.people.pin', 'shop.people.pi.']) pattern;
 

@@ -52,7 +52,7 @@ CREATE PUBLICATION dbz_publication FOR ALL TABLES;
 SQL
 
 # If a setting is too long for a rule, a list of names becomes masks, and a pattern becomes the option columns.
-my $too_long = 'column.exclude.list=' . join '', map { "nowhere.t.column_$_," } 1 .. 600;
+my $too_long = 'column.exclude.list=' . 'renames.t.pan,' x 800;
 translate('moved_mask', 'table.include.list=.*[.]t', $too_long . join ',', map { "$_.t.pan" } @schemas);
 translate('moved_list', 'table.include.list=.*[.]t', "$too_long.*[.]pan");
 translate('moved_rule', 'table.include.list=.*[.]t', 'column.exclude.list=.*[.]pan');
