@@ -77,7 +77,7 @@ is(query($relay, 'SELECT pipeline FROM kafka.pipelines'), 'filed', 'the plan cre
 $container->write_file($file . ($plan =~ /write "(allow: .*)" into the file/)[0]);
 like($container->run_script(['apply']), qr/^0: /, "with the hint's code in the file, apply adds the pipeline");
 is(list_rows(), 'r:1 r:2 r:1:4 r:2:4', 'both pipelines send with their masks');
-is(query($relay, <<'SQL'), '"auto"|kafka|false|t', 'the file has the recommended defaults');
+is(query($relay, <<'SQL'), '"auto"|kafka||f', 'the file leaves all defaults to the extension');
 SELECT store, confirm, p.options -> 'resend_history', 'compression.type=lz4' = ANY (srvoptions)
 FROM kafka.relay, kafka.pipeline p, pg_foreign_server WHERE p.name = 'filed'
 SQL
@@ -119,13 +119,13 @@ my $addresses = q(SELECT subconninfo ~ 'moved', srvoptions::text ~ 'bootstrap.se
 	FROM pg_subscription, pg_foreign_server);
 query($relay, 'CALL kafka.alter_relay(\'filed\', source => ' . quote($moved) . ')');
 query($relay, 'ALTER SERVER events OPTIONS (SET "bootstrap.servers" ' . quote(join ',', (broker()) x 2) . ')');
-$container->write_file($file =~ s/^  filed:\n\K/    snapshot: null\n/mr);
+$container->write_file($file =~ s/^  filed:\n\K/    snapshot: none\n/mr);
 like($container->run_script(['plan']), qr/^0: .*SQL, and stays: url\n.*SQL, and stays: bootstrap\.servers\n/s,
 	'the plan lists the addresses that SQL has set');
 like($container->run_script(['apply']), qr/^0: kafka-relay: .* agree with the file\n\z/, 'the file is applied');
 is(query($relay, $addresses), 't|t', 'the addresses that SQL has set stay');
 is(query($relay, q(SELECT options ->> 'snapshot' FROM kafka.pipeline WHERE name = 'filed')), 'none',
-	'null in the file ends the snapshots');
+	'"none" in the file ends the snapshots');
 
 query($relay, q(CALL kafka.alter_relay('filed', include => 'public.orders')));
 $container->write_file($file =~ s/\{URL\}\K/ connect_timeout=60/r =~ s/\{BROKERS\}\K/,/r);

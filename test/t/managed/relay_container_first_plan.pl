@@ -73,7 +73,7 @@ materialized views: public.sums
 unlogged and foreign partitions: public.events_rest
 unlogged tables: public.cache_11, public.cache_12, public.cache_13, public.cache_14, public.cache_15 and 25 more
 END
-like($plan, qr/^0: .*\nPlan: 10 to add, 0 to change, 0 to remove\.\n\z/s, 'the last line has the totals');
+like($plan, qr/^0: .*\nPlan: 9 to add, 0 to change, 0 to remove\.\n\z/s, 'the last line has the totals');
 like(join("\n", @{ list_messages(plan_with('${URL}' => '${URL} user=nobody')) }), qr/^could not connect to the source[^\n]*\z/,
 	'a refused login is the only message');
 is_deeply(list_messages(plan_with('exclude: public\.api_keys' . "\n" => "exlude: public\\.api_keys\n")),
