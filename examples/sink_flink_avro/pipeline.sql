@@ -2,8 +2,6 @@
 -- The foreign server "kafka" needs the option "schema.registry.url".
 CALL kafka.create_pipeline('shop', 'kafka', options => '{
     "include": "public\\..*",
-    "follow": "name",
-    "auto_repair": "all",
     "default_key": "primary_key",
     "topic_partitions": 3,
     "topic_config": {"cleanup.policy": "compact"},

@@ -1,8 +1,6 @@
 -- The pipeline for Debezium's JDBC sink, in the source's own server. examples/README.md explains each option.
 CALL kafka.create_pipeline('shop', 'kafka', options => '{
     "include": "public\\..*",
-    "follow": "name",
-    "auto_repair": "all",
     "default_key": "primary_key",
     "topic_partitions": 3,
     "topic_config": {"cleanup.policy": "compact"},
