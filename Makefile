@@ -100,7 +100,7 @@ uninstall-documents:
 TABLES = $(patsubst %,sql/schema/tables/%.sql,pipelines progress snapshots topics ddl warnings produce relay relay_reads)
 ROUTINES = $(patsubst %,sql/schema/routines/%.sql,\
 		triggers pipelines tables states checkpoints snapshots repairs metrics produce patterns relay relay_internal \
-		failover) $(sort $(wildcard src/relay/receiver/*.sql))
+		failover old_defaults) $(sort $(wildcard src/relay/receiver/*.sql))
 OR_REPLACE = /^CREATE (FUNCTION|PROCEDURE|VIEW) / { sub("CREATE", "& OR REPLACE") }
 join_files = $(MKDIR_P) $(@D) && awk 'FNR == 1 && NR > 1 { print "" } $1 1' $(filter %.sql,$^) >$@
 

@@ -22,8 +22,8 @@ TARGET = TOP / "docker/kafka_relay/relay.schema.json"
 HEADINGS = {"pipeline_specs": "Options of a pipeline", "table_specs": "Options of a table",
             "outbox_specs": "Options of an outbox"}
 
-# kafka_relay/defaults.py needs the defaults of these options, and that of "snapshot".
-WITH_DEFAULT = "follow", "auto_repair", "resend_history"
+# kafka_relay/defaults.py needs the defaults of these options.
+WITH_DEFAULT = "follow", "auto_repair", "resend_history", "snapshot"
 
 STRING: Schema = {"type": "string", "minLength": 1}
 SCALAR: Schema = {"type": ["string", "number", "boolean"]}
@@ -164,8 +164,7 @@ def convert_table(table: str, is_required: bool = False) -> dict[str, Schema]:
 
 
 def read_pipeline_defaults() -> dict[str, object]:
-    """create_pipeline() adds the default of "snapshot" itself."""
-    defaults: dict[str, object] = {"snapshot": find_all(r'"snapshot\\": \\"(\w+)', "src/sql/api/arguments.c")[0]}
+    defaults: dict[str, object] = {}
     for name, kind, rest in read_rows("pipeline_specs"):
         if name in WITH_DEFAULT:
             symbol = re.findall(r"\), (\w+)", rest)[0]

@@ -20,8 +20,7 @@ OF_PIPELINE = list_defaults(SCHEMA["definitions"]["pipeline"])
 
 
 def complete_stored(options: Options) -> Options:
-    """create_pipeline() stores the default of "snapshot", so a stored pipeline without that option has "none"."""
-    return OF_PIPELINE | {"snapshot": "none"} | options
+    return OF_PIPELINE | options
 
 
 def omit_unnamed_defaults(earlier: Options, wanted: Options) -> Options:

@@ -6,7 +6,7 @@ version, because only a file that can be read updates the extension.
 from collections import defaultdict
 from dataclasses import asdict
 
-from . import state_remedies
+from . import defaults, state_remedies
 from .session import Facts, Session
 from .state_remedies import Copy
 from .steps import Step
@@ -69,8 +69,8 @@ LIST_WARNINGS = """
 SELECT DISTINCT ON (p.name, w."table", kind) p.name AS pipeline, w."table"::bigint AS oid, kind, reason, hint,
     w."table"::regclass::text AS "table", to_jsonb(w) ->> 'remedy' AS remedy, nspname || '.' || c.relname AS name,
     coalesce(t.options, '{}') AS options, coalesce(p.options ->> 'topic_prefix', p.name) AS topic_prefix,
-    coalesce(CASE WHEN p.enabled AND (tried_with IS NULL OR retry_at IS NOT NULL) THEN p.options ->> 'auto_repair' END,
-        'off') AS auto_repair,
+    CASE WHEN p.enabled AND (tried_with IS NULL OR retry_at IS NOT NULL) THEN coalesce(p.options ->> 'auto_repair', %s)
+        ELSE 'off' END AS auto_repair,
     EXISTS (SELECT FROM pg_foreign_table WHERE ftrelid = member) AS is_foreign
 FROM kafka.warning w JOIN kafka.pipeline p USING (pipeline_id)
     LEFT JOIN kafka.pipeline_table t ON (t.pipeline_id, t."table"::oid) = (w.pipeline_id, w."table")
@@ -115,7 +115,7 @@ class Tables:
         self.session = session
         self.copies = read_copies(session)
         self.sent = {(pipeline, oid): facts for pipeline, oid, *facts in session.run(LIST_SENT)}
-        rows = session.fetch_objects(LIST_WARNINGS)
+        rows = session.fetch_objects(LIST_WARNINGS, defaults.OF_PIPELINE["auto_repair"])
         self.warned = [(row.pop("reason"), self.describe(row)) for row in rows]
         self.warned.sort(key=lambda pair: (pair[1].pipeline, pair[1].table, pair[1].kind))
 

@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import astuple, dataclass, field
 from typing import Any, NamedTuple
 
+from .defaults import complete_stored
 from .options import Options, as_list, drop_nulls
 from .patterns import expand_groups
 from .permission import Objection
@@ -269,7 +270,7 @@ def propose_new_topics(pipeline: str, topic: str, after: State) -> str:
     if tables:
         steps[-1] += f' below "tables" of pipeline "{pipeline}"'
         steps.append('run "kafka-relay apply" and allow that change')
-    if after.options.get("auto_repair") not in ("rows", "all"):
+    if complete_stored(after.options)["auto_repair"] == "off":
         literals = [name.replace("'", "''") for name in tables]
         steps += [f"SELECT kafka.resync('{pipeline}', '{literal}')" for literal in literals]
     return (f"To remove these values, {', '.join([*steps, 'move the consumers to the new topic'])}, "

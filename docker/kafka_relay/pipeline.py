@@ -22,6 +22,9 @@ from .translation import translate
 OPTIONS, CONNECTOR = "RELAY_OPTIONS", "RELAY_CONNECTOR"
 FACTS = OPTIONS, CONNECTOR, "has_own_include", "held", "takes_no_offset"
 
+# The extension writes these options in, and a successor inherits them.
+INHERITED = "continue_source", "source_defaults"
+
 NOT_IN_PREREQUISITE_STATE = "55000"
 
 OWN_NAMES = re.compile(r"transactional ids|topic .*[.]progress")
@@ -330,12 +333,18 @@ class PipelineStep:
         number = self.session.fetch(FIND_RULE, [rule["pattern"] for rule in rules], table) if rules else None
         return rules[number - 1]["options"] if number else {}
 
+    def read_old_defaults(self) -> Options:
+        """Returns the defaults of an earlier release that the pipeline keeps, and that the file doesn't name."""
+        return omit(self.session.fetch("SELECT old_defaults FROM kafka.pipeline WHERE name = %s", self.name) or {},
+                    self.options)
+
     def list_set_by_sql(self, state: State) -> list[str]:
         """Returns the options that the file doesn't have, or has with another value. SQL may have reset one."""
         wanted = self.options
         present = make_resets(omit(wanted, NOT_ALTERED)) | defaults.complete_stored(state.options)
-        lines = [f"{key}: {show(value)}" for key, value in present.items()
-                 if value != wanted.get(key, defaults.OF_PIPELINE.get(key)) and key != "continue_source"]
+        unchosen = [*INHERITED, *self.read_old_defaults()]
+        lines = [f"{key}: {show(value)}" for key, value in omit(present, unchosen).items()
+                 if value != wanted.get(key, defaults.OF_PIPELINE.get(key))]
         of_tables = {self.find_table(name): options for name, options in wanted.get("tables", {}).items()}
         for table, options in state.table_options.items():
             given = merge(self.find_rule_options(table), of_tables.get(table, {}))

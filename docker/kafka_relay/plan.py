@@ -12,7 +12,7 @@ from .guards import State, Table
 from .heirs import list_awaited, object_to_lacking
 from .inputs import read_settings
 from .login import read_login
-from .options import omit
+from .options import Options, omit, show
 from .permission import Permission, Refusal, list_texts
 from .pipeline import OWN_NAMES, CheckRow, read_state
 from .problems import NoServer, Problem, Problems, format_message, log, raise_all
@@ -63,6 +63,11 @@ def compare_tables(before: State, after: State) -> Iterator[str]:
 def list_topics(outcome: Outcome, found: str) -> list[str]:
     return [row.item.removeprefix("topic ") for row in outcome.rows
             if row.item.startswith("topic ") and row.found == found and not OWN_NAMES.fullmatch(row.item)]
+
+
+def describe_old_defaults(kept: Options) -> list[str]:
+    return [f"= the default of an earlier release stays until the file has another value: {key}: {show(value)}"
+            for key, value in kept.items()]
 
 
 class Plan:
@@ -172,6 +177,7 @@ class Plan:
         yield from (f"+ topic {topic}" for topic in list_topics(outcome, "it will be created") if topic not in gone)
         origin = "SQL or by a former rule" if "table_rules" in before.options else "SQL"
         yield from (f"= set by {origin}, and stays: {line}" for line in outcome.set_by_sql)
+        yield from describe_old_defaults(outcome.old_defaults)
 
     def list_warnings(self, outcome: Outcome) -> Iterator[Problem]:
         name = outcome.step.name
@@ -210,7 +216,8 @@ class Plan:
             ("relay", self.settings.relay.name): [
                 *([] if trial.relay.row else ["+ it is created"]), *trial.relay.list_changes(),
                 *(volume.list_changes(self.settings.access) if trial.relay.row else []),
-                *(f"= set by SQL, and stays: {line}" for line in trial.relay.list_set_by_sql())],
+                *(f"= set by SQL, and stays: {line}" for line in trial.relay.list_set_by_sql()),
+                *describe_old_defaults(trial.relay.find_old_defaults())],
             ("kafka", None): [*trial.cluster.list_changes(),
                               *(f"= set by SQL, and stays: {name}" for name in trial.cluster.list_set_by_sql())],
         }

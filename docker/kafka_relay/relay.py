@@ -130,11 +130,15 @@ class RelayStep:
         return ["~ url"] * (self.conninfo != self.present_conninfo) + [
             f"~ {key}: {show(value)}" for key, value in changes.items()]
 
+    def find_old_defaults(self) -> Options:
+        """Returns the defaults of an earlier release that the relay keeps, and that the file doesn't name."""
+        return omit(self.row.get("old_defaults", {}), self.wanted.options)
+
     def list_set_by_sql(self) -> list[str]:
         if not self.row:
             return []
         wanted = omit(make_resets(self.row["options"]) | defaults.OF_RELAY | self.options,
-                      ["adopt", *self.find_changes()])
+                      ["adopt", *self.find_changes(), *self.find_old_defaults()])
         return ["url"] * self.keeps_address + [f"{key}: {show(self.present.get(key))}" for key, value in wanted.items()
                                                if value != self.present.get(key)]
 

@@ -49,6 +49,7 @@ class Outcome:
     rows: list[CheckRow] = field(default_factory=list)
     warnings: list[Problem] = field(default_factory=list)
     set_by_sql: list[str] = field(default_factory=list)
+    old_defaults: Options = field(default_factory=dict)  # those that stay, and that the file doesn't name
     repaired: list[str] = field(default_factory=list)  # the tables that give auto_repair new work
     verdict: Verdict | None = None  # of an heir that needs a review
 
@@ -140,7 +141,7 @@ def preview_pipeline(step: PipelineStep, options: Options, planned: list[str]) -
     session.run("CALL kafka.create_pipeline(%s, 'events', options => %s)", step.name,
                 options | {"tables": omit(tables, outboxes), "snapshot": "initial"})
     state = read_state(session, step.name)
-    state.options["snapshot"] = (defaults.OF_PIPELINE | options)["snapshot"]
+    state.options["snapshot"] = defaults.complete_stored(options)["snapshot"]
     state.tables |= {name: Table(None, None, None) for name in planned if patterns and name not in state.tables}
     return state
 
@@ -244,6 +245,7 @@ class Trial:
                 self.objections += alter_pipeline(outcome, self.awaits_tables)
                 after = outcome.after or outcome.before
                 outcome.set_by_sql = outcome.step.list_set_by_sql(after)
+                outcome.old_defaults = outcome.step.read_old_defaults()
                 outcome.repaired = list_repaired(outcome.step, outcome.before, after,
                                                  "store" in self.relay.find_changes())
                 if is_whole and (outcome.changes or after.tables.keys() != outcome.before.tables.keys()):

@@ -8,3 +8,11 @@ WHERE 'kafka.relay_progress'::regclass <> ALL (pg_catalog.current_setting('kafka
 	AND t.doubt IS NOT NULL AND t.obstacle IS NULL AND t."table" IN (SELECT oid FROM pg_catalog.pg_class)
 	AND pg_catalog.to_regclass('kafka_relay_' || r.name || '.message')
 		IN (SELECT srrelid FROM pg_catalog.pg_subscription_rel);
+
+-- Pipelines and relays keep the defaults of their release.  The trigger converts each row that the UPDATE touches.
+CREATE OR REPLACE TRIGGER convert_pipeline BEFORE INSERT OR UPDATE ON kafka.pipeline
+	FOR EACH ROW WHEN (NEW.old_defaults IS NULL) EXECUTE FUNCTION kafka.convert_pipeline();
+ALTER TABLE kafka.pipeline ENABLE ALWAYS TRIGGER convert_pipeline;
+UPDATE kafka.pipeline SET old_defaults = NULL WHERE old_defaults IS NULL;
+UPDATE kafka.relay r SET old_defaults = (kafka.convert_options('relay', '{}', pg_catalog.to_jsonb(r))).old_defaults
+WHERE old_defaults IS NULL;

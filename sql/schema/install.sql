@@ -8,8 +8,10 @@ CREATE TRIGGER guard_definitions BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE O
 	FOR EACH STATEMENT EXECUTE FUNCTION kafka.guard_definitions();
 CREATE TRIGGER note_restore AFTER INSERT ON kafka.pipeline
 	FOR EACH ROW WHEN (NEW.publication IS NOT NULL) EXECUTE FUNCTION kafka.note_restore();
+CREATE TRIGGER convert_pipeline BEFORE INSERT OR UPDATE ON kafka.pipeline
+	FOR EACH ROW WHEN (NEW.old_defaults IS NULL) EXECUTE FUNCTION kafka.convert_pipeline();
 ALTER TABLE kafka.pipeline ENABLE ALWAYS TRIGGER keep_owner, ENABLE ALWAYS TRIGGER guard_definitions,
-	ENABLE ALWAYS TRIGGER note_restore;
+	ENABLE ALWAYS TRIGGER note_restore, ENABLE ALWAYS TRIGGER convert_pipeline;
 
 CREATE TRIGGER guard_definitions BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON kafka.pipeline_table
 	FOR EACH STATEMENT EXECUTE FUNCTION kafka.guard_definitions();

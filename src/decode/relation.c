@@ -216,7 +216,7 @@ describe_root(TkTable *table, Relation root, const TkPublished *published)
 	foreach(lc, types.composites)
 		find_entry(lfirst_oid(lc))->is_type = true;
 	table->remasked = tk_describe_masks(relation, root);
-	watched = tk_apply_value_modes(relation, descriptor, tk_pipeline->definition, tk_pipeline->options);
+	watched = tk_apply_value_modes(relation, descriptor, tk_pipeline->options);
 	watched = list_concat(watched, tk_apply_domains(relation, descriptor, tk_pipeline->options->layout.like_debezium));
 	ReleaseTupleDesc(descriptor);
 	foreach(lc, watched)

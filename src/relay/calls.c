@@ -280,13 +280,18 @@ take_own_options(TkRelay *relay, const char *given)
 	return take_login(relay, take_handover(relay, take_store(relay, tk_text_at(filled, 0, 0))));
 }
 
+static const char *
+get_options(FunctionCallInfo fcinfo, int argument)
+{
+	if (PG_ARGISNULL(argument))
+		return "{}";
+	return DatumGetCString(DirectFunctionCall1(jsonb_out, PG_GETARG_DATUM(argument)));
+}
+
 /* A null gives an option its default. */
 static void
-change_options(TkRelay *relay, FunctionCallInfo fcinfo, int argument)
+change_options(TkRelay *relay, const char *given)
 {
-	const char *given = PG_ARGISNULL(argument) ? "{}" :
-	DatumGetCString(DirectFunctionCall1(jsonb_out, PG_GETARG_DATUM(argument)));
-
 	if (given[0] == '{')
 		given = take_own_options(relay, given);
 	if (given[0] != '{' || tk_relay_query("SELECT FROM jsonb_each($1::jsonb) WHERE NOT $2::jsonb ? key "
@@ -347,15 +352,15 @@ check_new_relay(TkRelay *relay)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot create relay \"%s\", because %s", relay->name, tk_text_at(lacks, 0, 0)),
 				 errhint("%s", tk_text_at(lacks, 0, 1))));
-	tk_check_source(relay);
 }
 
 /* The row is durable before anything is made at the source, so that somebody can always remove that. */
 static void
-define_relay(const TkRelay *relay)
+define_relay(const TkRelay *relay, const char *old_defaults)
 {
-	(void) tk_relay_query("INSERT INTO kafka.relay (name, include, exclude) VALUES ($1, $2, $3)",
-						  TK_ARGS(relay->name, relay->include, relay->exclude));
+	(void) tk_relay_query("INSERT INTO kafka.relay (name, include, exclude, old_defaults) "
+						  "VALUES ($1, $2, $3, $4::jsonb)",
+						  TK_ARGS(relay->name, relay->include, relay->exclude, old_defaults));
 	store_options(relay);
 	if (relay->adopts)
 		(void) tk_relay_query("UPDATE kafka.relay SET adoption = '{}'", TK_NO_ARGS);
@@ -493,13 +498,14 @@ tk_create_relay(PG_FUNCTION_ARGS)
 	const char *name = begin_call(fcinfo, "create_relay()", true);
 	MemoryContext context = CurrentMemoryContext;
 	TkRelay    *relay = make_named_relay(name);
+	const char *given = PG_NARGS() == NARGS_WITH_OPTIONS ? get_options(fcinfo, 2) : "{}";
+	const char *old_defaults;
 
 	(void) take_own_options(relay, TK_RELAY_OWN_DEFAULTS);
 	relay->conninfo = get_text(fcinfo, 1);
 	relay->include = get_text(fcinfo, PG_NARGS() - 2);
 	change_patterns(relay, NULL, get_text(fcinfo, PG_NARGS() - 1));
-	if (PG_NARGS() == NARGS_WITH_OPTIONS)
-		change_options(relay, fcinfo, 2);
+	change_options(relay, given);
 	if (is_repeated_call(relay))
 	{
 		finish_creation(name, true);
@@ -508,9 +514,11 @@ tk_create_relay(PG_FUNCTION_ARGS)
 	}
 	take_over_from_supervisor();
 	check_new_relay(relay);
+	old_defaults = "{}";
+	tk_check_source(relay);
 	if (!tk_try_lock_relay(TK_RELAY_CREATOR))
 		elog(ERROR, "another session is creating a relay");
-	define_relay(relay);
+	define_relay(relay, old_defaults);
 	PG_TRY();
 	{
 		build_relay(name);
@@ -531,6 +539,7 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 {
 	const char *name = begin_call(fcinfo, "alter_relay()", true);
 	const char *conninfo = get_text(fcinfo, PG_NARGS() - 3);
+	const char *given = PG_NARGS() == NARGS_WITH_OPTIONS ? get_options(fcinfo, 1) : "{}";
 	TkRelay    *relay;
 	TkSource   *source;
 	bool		has_new_patterns;
@@ -541,8 +550,7 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 				 errmsg("argument \"source\" is needed, because the relay's subscription was dropped")));
-	if (PG_NARGS() == NARGS_WITH_OPTIONS)
-		change_options(relay, fcinfo, 1);
+	change_options(relay, given);
 	source = tk_connect_source(conninfo != NULL ? conninfo : relay->conninfo, relay->login, false, NULL);
 
 	/* The doubt is committed first, because nothing shows its cause once the publications are mended. */
@@ -557,6 +565,9 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 	change_patterns(relay, get_text(fcinfo, PG_NARGS() - 2), get_text(fcinfo, PG_NARGS() - 1));
 	tk_review_relay_patterns(source, relay, !PG_ARGISNULL(PG_NARGS() - 2), !PG_ARGISNULL(PG_NARGS() - 1));
 	store_options(relay);
+	(void) tk_relay_query("UPDATE kafka.relay SET old_defaults = old_defaults - named "
+						  "FROM (SELECT ARRAY(SELECT jsonb_object_keys($1::jsonb))) n (named) "
+						  "WHERE old_defaults ?| named", TK_ARGS(given));
 	has_new_patterns = tk_relay_query("UPDATE kafka.relay SET include = $1, exclude = $2 "
 									  "WHERE (include, exclude) IS DISTINCT FROM ($1, $2) RETURNING true",
 									  TK_ARGS(relay->include, relay->exclude)).nrows > 0;
@@ -584,7 +595,7 @@ tk_relay_check_change(PG_FUNCTION_ARGS)
 	require_superuser("relay_check_change()");
 	SPI_connect();
 	relay = tk_require_relay(NameStr(*PG_GETARG_NAME(0)));
-	change_options(relay, fcinfo, 1);
+	change_options(relay, get_options(fcinfo, 1));
 	change_patterns(relay, get_text(fcinfo, 3), get_text(fcinfo, 4));
 	source = tk_connect_source(get_text(fcinfo, 2), relay->login, false, NULL);
 	tk_review_relay_patterns(source, relay, true, false);
@@ -688,7 +699,7 @@ tk_prepare_source_sql(PG_FUNCTION_ARGS)
 	if (relay->role == NULL || !PG_ARGISNULL(1))
 		relay->role = tk_required_name(fcinfo, 1, "role");
 	change_patterns(relay, get_text(fcinfo, 2), get_text(fcinfo, 3));
-	change_options(relay, fcinfo, 4);
+	change_options(relay, get_options(fcinfo, 4));
 	PG_RETURN_TEXT_P(cstring_to_text(tk_make_source_script(relay)));
 }
 

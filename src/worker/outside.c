@@ -57,6 +57,7 @@
 #include "worker/identity_retry.h"
 #include "worker/lastcall.h"
 #include "worker/load.h"
+#include "worker/pending_repairs.h"
 #include "worker/relayed.h"
 #include "worker/restarts.h"
 #include "worker/schema_watch.h"
@@ -838,7 +839,7 @@ tk_serve_server(bool dry)
 	tk_watch_dropped_tables();
 	tk_finish_table_edits();
 	if (tk_pipeline->options->auto_repair != TK_AUTO_REPAIR_OFF && !tk_is_last_call())
-		tk_tend_repairer(entry);
+		tk_tend_repairer(entry, tk_has_repairable_warnings);
 	tk_check_recovery(NULL);
 	publish_oldest_open();
 	if (!dry)

@@ -95,6 +95,17 @@ read_pending(void)
 	return pending;
 }
 
+bool
+tk_has_repairable_warnings(void)
+{
+	bool		found;
+
+	tk_transaction_begin();
+	found = tk_list_tables_to_repair(tk_pipeline->definition->pipeline_id) != NIL;
+	(void) tk_catalog_commit();
+	return found;
+}
+
 /* A session counts a withdrawal before it commits, so the count after the scan has each one that the scan has seen. */
 bool
 tk_owes_repair(void)

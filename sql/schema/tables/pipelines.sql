@@ -19,7 +19,8 @@ CREATE TABLE kafka.pipeline (
 	accept_lsn pg_lsn,				-- position of accept_position(), for the start
 	accept_resumes bigint,				-- after this number of resumes
 	accept_timeline integer,				-- the call belongs to the server that was on this timeline
-	has_source_defaults boolean NOT NULL DEFAULT true	-- false: on a relay, only constant defaults are in the keys
+	has_source_defaults boolean,			-- dumps of 1.8 name it; it becomes the option source_defaults, and NULL
+	old_defaults jsonb				-- see ../routines/old_defaults.sql; NULL = the row is not converted yet
 );
 SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline', 'WHERE NOT dropping');
 

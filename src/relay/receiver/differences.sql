@@ -67,7 +67,7 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog,
 		SELECT note, coalesce((note -> 'edition')::integer, 1)
 		FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current)
 	SELECT 'option', NULL::regclass, o.*
-	FROM noted, kafka.relay_list_other_options(former -> 'options', kafka.relay_digest_options(p.options), edition) o
+	FROM noted, kafka.relay_list_other_options(former -> 'options', kafka.relay_digest_chosen(p), edition) o
 	UNION
 	SELECT 'identity', NULL, option, former -> field, p.options -> option,
 		format('had the %s %s', option, former -> field)
@@ -128,7 +128,7 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp S
 		kafka.relay_list_lost(p.name, 'pipeline') noted, coalesce((noted.note -> 'edition')::integer, 1) edition,
 		LATERAL (SELECT ARRAY(
 			SELECT name FROM kafka.relay_list_other_options(noted.note -> 'options',
-				kafka.relay_digest_options(p.options), edition) WHERE name <> 'column_rules'
+				kafka.relay_digest_chosen(p), edition) WHERE name <> 'column_rules'
 			UNION ALL
 			SELECT name FROM kafka.relay_list_other_options(lost -> 'options', own -> 'options', edition))) o (changed),
 		LATERAL (SELECT noted.note ->> 'mask_key' <> kafka.relay_digest_mask_key(p)) k (is_rehashed),

@@ -50,6 +50,14 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_digest_options(jsonb) IS 'internal: a digest of each option that a successor shares';
 
+-- The same for a pipeline, without the defaults that an upgrade has written in.  The note of an earlier release lacks
+-- these, so they would look like a change to its successor.
+CREATE FUNCTION kafka.relay_digest_chosen(p kafka.pipeline) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT kafka.relay_digest_options(p.options - ARRAY(SELECT jsonb_object_keys(p.old_defaults)))
+$$;
+COMMENT ON FUNCTION kafka.relay_digest_chosen(kafka.pipeline) IS 'internal: digests of the options that a user has set';
+
 -- Returns a digest of the mask_key in the user mapping of the pipeline's owner, or else in that of PUBLIC.  Every role
 -- at the source can read the notes.  So the digest has only 16 bits, which is enough to notice another key, and too few
 -- to confirm a guess.
@@ -168,7 +176,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		'shape', kafka.relay_digest_shape(t.description, t.description -> 'last_column'),
 		'unfinished', nullif(root IS NOT NULL AND NOT t.description ? 'partitioning'
 			AND t.description -> 'logged' = 'true'
-			AND ((p.options ->> 'snapshot' = 'initial' AND (NOT t.filled OR s."table" IS NULL))
+			AND ((NOT p.options @> '{"snapshot": "none"}' AND (NOT t.filled OR s."table" IS NULL))
 				OR (s."table" IS NOT NULL AND s.finished_at IS NULL AND s.last_row IS DISTINCT FROM 0
 					AND (s.number IS NULL OR copy NOT IN (SELECT kafka.relay_list_supplied(p.pipeline_id))))
 				OR copy IN (SELECT "table" FROM kafka.copy_request WHERE pipeline_id = p.pipeline_id)), false),
@@ -227,7 +235,8 @@ COMMENT ON FUNCTION kafka.relay_note_topics(integer) IS 'internal: the notes on 
 CREATE FUNCTION kafka.relay_list_notes() RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 	SELECT jsonb_build_object('is', 'relay', 'history', heartbeat -> 'proven', 'confirm', confirm, 'store', store,
-		'address', kafka.relay_note_address(), 'rules', jsonb_build_object('include', include, 'exclude', exclude))
+		'address', kafka.relay_note_address(), 'rules', jsonb_build_object('include', include, 'exclude', exclude),
+		'old_defaults', old_defaults)
 	FROM kafka.relay
 	UNION ALL
 	SELECT jsonb_build_object('is', 'type', 'oid', source_oid::bigint, 'parts',
@@ -237,11 +246,11 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 	SELECT note || jsonb_build_object('pipeline', p.name)
 	FROM kafka.pipeline p JOIN kafka.pipeline_state s USING (pipeline_id), LATERAL (
 		SELECT jsonb_strip_nulls(jsonb_build_object('is', 'pipeline', 'progress_topic', s.progress_topic,
-			'prefix', s.prefix, 'pool_size', s.pool_size, 'options', kafka.relay_digest_options(p.options),
-			'rules', kafka.relay_note_rules(p.options),
+			'prefix', s.prefix, 'pool_size', s.pool_size, 'options', kafka.relay_digest_chosen(p),
+			'rules', kafka.relay_note_rules(p.options), 'old_defaults', p.old_defaults,
 			'edition', (SELECT max(edition) FROM kafka.relay_list_shared_options()),
 			'mask_key', kafka.relay_digest_mask_key(p), 'continue_source', p.options -> 'continue_source',
-			'source_defaults', nullif(p.has_source_defaults, false)))
+			'source_defaults', nullif(coalesce((p.options ->> 'source_defaults')::boolean, true), false)))
 		UNION ALL SELECT kafka.relay_note_tables(p)
 		UNION ALL SELECT kafka.relay_note_copies(p)
 		UNION ALL SELECT kafka.relay_note_topics(p.pipeline_id)) n (note)
@@ -257,7 +266,7 @@ CREATE FUNCTION kafka.relay_stamp_notes() RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN md5(concat(
-		(SELECT (heartbeat -> 'proven', confirm, store, include, exclude) FROM kafka.relay),
+		(SELECT (heartbeat -> 'proven', confirm, store, include, exclude, old_defaults) FROM kafka.relay),
 		kafka.relay_note_address(),
 		ARRAY(SELECT (pipeline_id, kafka.relay_list_supplied(pipeline_id)) FROM kafka.pipeline ORDER BY 1),
 		ARRAY(SELECT (pipeline_id, kafka.relay_digest_mask_key(p)) FROM kafka.pipeline p ORDER BY 1),

@@ -68,7 +68,7 @@ definition_of_row(const TkRow *row)
 	d->publication_oid = DatumGetObjectId(tk_get_value(row, "publication_oid"));
 	d->enabled = DatumGetBool(tk_get_value(row, "enabled"));
 	d->dropping = DatumGetBool(tk_get_value(row, "dropping"));
-	d->lacks_source_defaults = !DatumGetBool(tk_get_value(row, "has_source_defaults"));
+	d->old_defaults = tk_is_null(row, "old_defaults") ? NULL : DatumGetJsonbPCopy(tk_get_value(row, "old_defaults"));
 	d->generation = DatumGetInt64(tk_get_value(row, "generation"));
 	d->resumes = DatumGetInt64(tk_get_value(row, "resumes"));
 	if (!tk_is_null(row, "accept_lsn"))

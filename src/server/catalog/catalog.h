@@ -34,7 +34,7 @@ typedef struct TkDefinition
 	TkPipelineOptions **parsed; /* the cache of tk_options_of(), shared by copies of the definition */
 	bool		enabled;
 	bool		dropping;
-	bool		lacks_source_defaults;	/* it or its lost predecessor is older than 1.8: see table/value_modes.c */
+	Jsonb	   *old_defaults;	/* the options that an upgrade has written in, and no user has chosen; or NULL */
 	int64		generation;
 	int64		resumes;
 	XLogRecPtr	accept_lsn;		/* position of accept_position(), for the start after "accept_resumes" resumes;

@@ -99,7 +99,7 @@ tk_verifiable_kinds(void)
 static void
 wake_auto_repair(const TkDefinition *d)
 {
-	if (tk_find_option(d->raw_options, "auto_repair") != NULL)
+	if (tk_options_of(d)->auto_repair != TK_AUTO_REPAIR_OFF)
 		tk_note_table_change();
 }
 

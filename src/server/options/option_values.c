@@ -89,3 +89,15 @@ tk_list_option_names(Jsonb *options)
 	list_sort(names, compare_names);
 	return names;
 }
+
+Jsonb *
+tk_make_resets(Jsonb *options)
+{
+	Jsonb	   *null = DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum("null")));
+	Jsonb	   *resets = tk_no_options();
+	ListCell   *lc;
+
+	foreach(lc, tk_list_option_names(options))
+		resets = tk_set_option(resets, lfirst(lc), null);
+	return resets;
+}

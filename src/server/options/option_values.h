@@ -26,6 +26,9 @@ extern Jsonb *tk_get_option(Jsonb *options, const char *name);
 extern Jsonb *tk_set_option(Jsonb *options, const char *name, Jsonb *value);
 extern Jsonb *tk_remove_option(Jsonb *options, const char *name);
 
+/* Returns the change that gives each of these options its default. */
+extern Jsonb *tk_make_resets(Jsonb *options);
+
 /* Returns an object with only this option, under the new name; or an empty one. */
 extern Jsonb *tk_pick_option(Jsonb *options, const char *name, const char *new_name);
 

@@ -12,6 +12,7 @@
 #include "miscadmin.h"
 
 #include "server/options/option_reader.h"
+#include "server/options/option_values.h"
 #include "server/options/options.h"
 #include "server/pg_compat.h"
 #include "server/relayed/relay_copies.h"
@@ -112,6 +113,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"unknown_types", OPTION_WORD, PIPELINE(modes.unknown_as_bytes), false, {{"omit", false}, {"bytes", true}}},
 	{"column_defaults", OPTION_WORD, PIPELINE(modes.defaults), TK_DEFAULTS_NONE,
 	{{"none", TK_DEFAULTS_NONE}, {"schema", TK_DEFAULTS_SCHEMA}, {"replace_null", TK_DEFAULTS_REPLACE_NULL}}},
+	{"source_defaults", OPTION_BOOL, PIPELINE(source_defaults), true},
 	{"column_types", OPTION_BOOL_OR_OBJECT, PIPELINE(column_types.all),.members = type_choice_specs,
 		EXPECTED("true, false or an object such as "
 				 "{\"columns\": [\"public[.]orders[.].*\"], \"types\": [\".*[.]varchar\"]}")},
@@ -133,7 +135,7 @@ static const OptionSpec pipeline_specs[] = {
 	{{"fail", TK_UNDELIVERABLE_FAIL}, {"dead_letter", TK_UNDELIVERABLE_DEAD_LETTER}}},
 	{"cut_large_values", OPTION_BOOL, PIPELINE(cut_large_values), false},
 	{"standby_confirms", OPTION_INT, PIPELINE(standby_confirms), 0, RANGE(0, 100)},
-	{"snapshot", OPTION_WORD, PIPELINE(snapshot), false, {{"initial", true}, {"none", false}}},
+	{"snapshot", OPTION_WORD, PIPELINE(snapshot), true, {{"initial", true}, {"none", false}}},
 	{"snapshot_metadata", OPTION_BOOL, PIPELINE(snapshot_metadata), false},
 	{"resend_history", OPTION_BOOL, PIPELINE(resend_history), false},
 	{"resend_shared_keys", OPTION_BOOL, PIPELINE(resend_shared_keys), true},
@@ -274,6 +276,12 @@ tk_parse_pipeline_options(Jsonb *options, const char *what)
 {
 	TkPipelineOptions *result = palloc(sizeof(TkPipelineOptions));
 
+	/* A row may not be converted yet, as before the extension's update.  Its pipeline doesn't run until then. */
+	for (int i = 0; i < (int) lengthof(removed_options); i++)
+	{
+		if (tk_has_option(options, removed_options[i].name))
+			options = tk_remove_option(options, removed_options[i].name);
+	}
 	*result = *get_defaults();
 	result->misreadings = tk_read_options(pipeline_specs, &options->root, result, what);
 

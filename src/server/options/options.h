@@ -112,6 +112,7 @@ typedef struct TkPipelineOptions
 	TkJsonMode	json;
 	TkScalars	scalars;
 	TkValueModes modes;
+	bool		source_defaults;	/* on a relay, keys have the source's defaults that are no constants too */
 	TkTypeChoice column_types;
 	bool		schemas;
 	TkFormat	format;

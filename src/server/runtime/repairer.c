@@ -2,9 +2,10 @@
  * repairer.c
  *	  When the process of the option auto_repair starts, and its place in the registry.
  *
- * The worker only registers it with the postmaster, and reads no catalog for that.  It does so at its own start, after
- * commits that have changed tables or warnings, and at the time that the last repairer has asked for.  A repairer that
- * asks for none, say because it was terminated, is followed by another.  What is to be done is all in the catalog.
+ * The worker looks for warnings at its own start, after commits that have changed tables or warnings, and at the time
+ * that the last repairer has asked for.  Only if it finds any does it start a repairer, so a pipeline without warnings
+ * needs no second background worker slot.  A repairer that asks for no time, say because it was terminated, is followed
+ * by another.  What is to be done is all in the catalog.
  *
  * Like a call of kafka.repair(), a repairer outlasts restarts of the worker.
  */
@@ -91,22 +92,25 @@ tk_explain_missing_repairer(const TkPipelineEntry *entry)
 }
 
 void
-tk_tend_repairer(TkPipelineEntry *entry)
+tk_tend_repairer(TkPipelineEntry *entry, bool (*has_work) (void))
 {
 	static int64 earliest_us = 0;
 	static uint32 known_changes;
 	int64		now = tk_now_us();
 	uint32		changes = tk_count_table_changes(entry);
+	bool		is_needed;
 
 	if (now < earliest_us || entry->repairer != 0 ||
 		(earliest_us != 0 && changes == known_changes && now < entry->repairer_due_us))
 		return;
 	earliest_us = tk_deadline_in(START_MS);
 	known_changes = changes;
+	is_needed = has_work();
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	entry->repairer_due_us = 0;
+	entry->repairer_due_us = is_needed ? 0 : PG_INT64_MAX;
 	LWLockRelease(tk_shared->lock);
-	tk_start_repairer(entry);
+	if (is_needed)
+		tk_start_repairer(entry);
 }
 
 static void

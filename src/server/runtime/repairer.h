@@ -9,8 +9,8 @@
 
 #include "server/runtime/registry.h"
 
-/* For the pipeline's worker: starts a repairer if one may be needed.  It neither waits nor fails. */
-extern void tk_tend_repairer(TkPipelineEntry *entry);
+/* For the pipeline's worker: calls has_work() if a repairer may be needed, and starts one if that returns true. */
+extern void tk_tend_repairer(TkPipelineEntry *entry, bool (*has_work) (void));
 
 /* Starts a repairer now.  It ends at once if the pipeline has another one. */
 extern void tk_start_repairer(TkPipelineEntry *entry);

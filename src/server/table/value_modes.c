@@ -91,17 +91,16 @@ parse_default(const TkColumn *column, const char *expression)
 /*
  * Gives a column its default.  "relayed": it is an expression of a relay's source.
  *
- * Before version 1.8 such a default counted only with continue_source, and the pipelines of that time must keep their
- * keys and nulls.  So they have it only in the schemas of rows.  They go without it where a consumer would replace NULL
- * by it, and where they would stop until somebody has registered the new schema.
+ * With "source_defaults": false and without continue_source, such a default must change no key and no null.  So only
+ * the schemas of rows have it.  They go without it where a consumer would replace NULL by it, and where the pipeline
+ * would stop until somebody has registered the new schema.
  */
 static void
-set_default(TkColumn *column, const TkValue *value, bool relayed, const TkDefinition *d,
-			const TkPipelineOptions *options)
+set_default(TkColumn *column, const TkValue *value, bool relayed, const TkPipelineOptions *options)
 {
 	bool		replaces_null = options->modes.defaults == TK_DEFAULTS_REPLACE_NULL;
 
-	if (!relayed || !d->lacks_source_defaults || options->source_database != NULL)
+	if (!relayed || options->source_defaults || options->source_database != NULL)
 	{
 		column->default_value = value;
 		column->replaces_null = replaces_null && value != NULL;
@@ -111,8 +110,7 @@ set_default(TkColumn *column, const TkValue *value, bool relayed, const TkDefini
 }
 
 List *
-tk_apply_value_modes(TkRelation *relation, TupleDesc descriptor, const TkDefinition *d,
-					 const TkPipelineOptions *options)
+tk_apply_value_modes(TkRelation *relation, TupleDesc descriptor, const TkPipelineOptions *options)
 {
 	List	   *named = NIL;
 
@@ -129,7 +127,7 @@ tk_apply_value_modes(TkRelation *relation, TupleDesc descriptor, const TkDefinit
 		expression = wants_default || wants_type ? print_default(column, descriptor) : NULL;
 		relayed = unwrap_default(expression);
 		if (wants_default && expression != NULL)
-			set_default(column, parse_default(column, expression), relayed, d, options);
+			set_default(column, parse_default(column, expression), relayed, options);
 		if (wants_type)
 			column->declared = tk_describe_declared_type(&options->column_types, attribute, &column->type, expression);
 		if (wants_type && attribute->atttypid >= FirstNormalObjectId)

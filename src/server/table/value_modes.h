@@ -19,8 +19,7 @@
  * masks already, because a masked column gets none of these.  Returns the OIDs of the users' types whose names the
  * description then depends on.
  */
-extern List *tk_apply_value_modes(TkRelation *relation, TupleDesc descriptor, const TkDefinition *d,
-								  const TkPipelineOptions *options);
+extern List *tk_apply_value_modes(TkRelation *relation, TupleDesc descriptor, const TkPipelineOptions *options);
 
 /*
  * Marks the columns whose domains are NOT NULL.  If "required", they count as NOT NULL, as in Debezium.  Returns the

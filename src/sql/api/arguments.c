@@ -177,33 +177,10 @@ tk_check_prefix(const TkPipelineOptions *options, const char *pipeline, int32 pi
 	tk_check_transactional_ids(ids, pipeline_id, pipeline);
 }
 
-/*
- * A new pipeline copies existing rows unless it is told not to, and its options say so.  One of version 1.0 doesn't, and has
- * nothing stored about it; so "none" isn't stored either.
- */
-static Jsonb *
-note_snapshot(Jsonb *options, const char *pipeline)
-{
-	bool		given = DatumGetBool(DirectFunctionCall2(jsonb_exists, JsonbPGetDatum(options), CStringGetTextDatum("snapshot")));
-	bool		wanted = !given || tk_parse_pipeline_options(options, psprintf("pipeline \"%s\"", pipeline))->snapshot;
-	const char *noted = wanted ? "{\"snapshot\": \"initial\"}" : "{\"snapshot\": null}";
-
-	return tk_merge_options(options, DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(noted))));
-}
-
 /* Null stands for the default, which isn't stored. */
 Jsonb *
 tk_complete_new_options(Jsonb *options, const char *pipeline)
 {
 	tk_check_pipeline_options(options, psprintf("pipeline \"%s\"", pipeline));
-	return note_snapshot(tk_merge_options(tk_no_options(), options), pipeline);
-}
-
-/* A stored pipeline without "snapshot" means "none", so a null must become the default before it is merged. */
-Jsonb *
-tk_resolve_null_snapshot(Jsonb *change, const char *pipeline)
-{
-	if (!tk_has_option(change, "snapshot") || tk_find_option(change, "snapshot") != NULL)
-		return change;
-	return tk_merge_options(change, note_snapshot(tk_no_options(), pipeline));
+	return tk_merge_options(tk_no_options(), options);
 }

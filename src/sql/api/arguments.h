@@ -51,7 +51,4 @@ extern void tk_check_prefix(const TkPipelineOptions *options, const char *pipeli
 /* Checks the other options of a new pipeline, and returns them as they are stored. */
 extern Jsonb *tk_complete_new_options(Jsonb *options, const char *pipeline);
 
-/* Returns the options that alter_pipeline() was given, with the default in place of a null for "snapshot". */
-extern Jsonb *tk_resolve_null_snapshot(Jsonb *change, const char *pipeline);
-
 #endif							/* TK_ARGUMENTS_H */

@@ -244,8 +244,8 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 				  Oid publication_oid, Jsonb *options, List *tables, List *choices)
 {
 	static TkStatement insert = {
-		"INSERT INTO kafka.pipeline (name, owner, server, server_oid, publication, publication_oid, options) "
-		"VALUES ($1, $2::regrole, $3, $4, $5, $6, $7) ON CONFLICT (name) DO NOTHING", 7,
+		"INSERT INTO kafka.pipeline (name, owner, server, server_oid, publication, publication_oid, options, old_defaults) "
+		"VALUES ($1, $2::regrole, $3, $4, $5, $6, $7, '{}') ON CONFLICT (name) DO NOTHING", 7,
 		{NAMEOID, OIDOID, NAMEOID, OIDOID, NAMEOID, OIDOID, JSONBOID}, NULL
 	};
 	Datum		values[7];
@@ -635,7 +635,9 @@ Datum
 tk_alter_pipeline(PG_FUNCTION_ARGS)
 {
 	static TkStatement statement = {
-		"UPDATE kafka.pipeline SET options = $2, generation = generation + 1 WHERE pipeline_id = $1", 2, {INT4OID, JSONBOID}, NULL
+		"UPDATE kafka.pipeline SET options = $2, generation = generation + 1, "
+		"old_defaults = old_defaults - ARRAY(SELECT pg_catalog.jsonb_object_keys($3)) WHERE pipeline_id = $1",
+		3, {INT4OID, JSONBOID, JSONBOID}, NULL
 	};
 	char	   *name;
 	char	   *what;
@@ -647,7 +649,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	Jsonb	   *merged;
 	List	   *described;
 	Privileged	saved;
-	Datum		values[2];
+	Datum		values[3];
 	ListCell   *lc;
 
 	tk_check_may_define("alter_pipeline()");
@@ -663,7 +665,6 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 
 	/* Check the names in the change itself, because null for an unknown option is a mistake too. */
 	tk_check_pipeline_options(change, what);
-	change = tk_resolve_null_snapshot(change, name);
 	announce_messages(change);
 	tk_warn_of_refused_options(tk_owned_definition(name), change);
 	d = lock_with_affected_tables(name, change);
@@ -682,6 +683,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	described = tk_describe_pipeline(d);
 	values[0] = Int32GetDatum(d->pipeline_id);
 	values[1] = JsonbPGetDatum(merged);
+	values[2] = JsonbPGetDatum(change);
 	tk_execute(&statement, values, NULL, false);
 	if (d->publication == NULL)
 	{

@@ -52,6 +52,7 @@
 #include "sql/ddl/rules.h"
 #include "sql/masks/masked_topics.h"
 #include "sql/masks/ruled_names.h"
+#include "sql/tables/checks.h"
 #include "sql/tables/joining.h"
 #include "sql/tables/resync.h"
 #include "sql/tables/selection.h"
@@ -633,7 +634,7 @@ list_tables_of_join(const TkDefinition *d, const TkTouched *table)
 	else
 		joins = (vacated != NULL ? !tk_hides_anything(vacated) : !table->created) &&
 			tk_is_wanted_by_patterns(d, table->relid) && !is_sent(d, table->relid);
-	if (!joins || !tk_may_join(d, table->relid))
+	if (!joins || !tk_is_table_of(table->relid, d->owner) || !tk_may_join(d, table->relid))
 		return NIL;
 	if (vacated != NULL && may_have_late_writers(vacated->relid, table->relid))
 		return list_make2_oid(table->relid, vacated->relid);

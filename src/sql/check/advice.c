@@ -23,6 +23,8 @@
 
 #include "server/catalog/catalog.h"
 #include "server/catalog/proposals.h"
+#include "server/catalog/rows.h"
+#include "server/options/option_values.h"
 #include "sql/api/cluster.h"
 #include "sql/check/advice.h"
 
@@ -303,6 +305,47 @@ tk_advise_on_server(const TkPlannedPipeline *pipeline)
 	advice = list_concat(advice, advise_on_hosts(pipeline));
 	advice = list_concat(advice, advise_on_standbys(pipeline));
 	return list_concat(advice, advise_on_subscribers(d->publication));
+}
+
+/* ----------------------------------------------------------------
+ * The defaults of an earlier release
+ * ----------------------------------------------------------------
+ */
+
+static List *
+make_advice_on_defaults(const char *item, Jsonb *defaults, const char *reset)
+{
+	if (JB_ROOT_COUNT(defaults) == 0)
+		return NIL;
+	return make_advice(item, psprintf("these defaults of an earlier release are kept: %s", tk_format_options(defaults)),
+					   psprintf("To take today's defaults: %s;", reset));
+}
+
+static List *
+advise_on_defaults_of_relay(void)
+{
+	const TkRow *relay = tk_find_row("relay", NULL);
+	Jsonb	   *defaults;
+
+	if (relay == NULL)
+		return NIL;
+	defaults = DatumGetJsonbP(tk_get_value(relay, "old_defaults"));
+	return make_advice_on_defaults("old defaults of the relay", defaults,
+								   psprintf("CALL kafka.alter_relay(%s, options => %s)",
+											quote_literal_cstr(tk_get_text(relay, "name")),
+											quote_literal_cstr(tk_format_options(tk_make_resets(defaults)))));
+}
+
+List *
+tk_advise_on_old_defaults(const TkPlannedPipeline *pipeline)
+{
+	const TkDefinition *d = pipeline->existing;
+	const char *reset;
+
+	if (d == NULL || d->old_defaults == NULL)
+		return NIL;
+	reset = tk_propose_pipeline_options(d, tk_format_options(tk_make_resets(d->old_defaults)));
+	return list_concat(make_advice_on_defaults("old defaults", d->old_defaults, reset), advise_on_defaults_of_relay());
 }
 
 /* ----------------------------------------------------------------

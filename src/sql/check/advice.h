@@ -17,6 +17,9 @@
 /* Needs SPI. */
 extern List *tk_advise_on_server(const TkPlannedPipeline *pipeline);
 
+/* Lists the defaults that an existing pipeline and its relay have kept from an earlier release.  Needs SPI. */
+extern List *tk_advise_on_old_defaults(const TkPlannedPipeline *pipeline);
+
 extern List *tk_advise_on_connection(const char *server, const TkRpc *rpc);
 
 /* The topics need their fields "replicas" and "min_insync". */

@@ -758,9 +758,12 @@ void
 tk_advise_on_idle_options(const TkPlannedPipeline *pipeline)
 {
 	OptionUse	use = {pipeline, pipeline->options, NULL};
+	Jsonb	   *chosen = pipeline->d.raw_options;
 	ListCell   *lc;
 
-	apply_rules(pipeline_rules, &use, pipeline->d.raw_options);
+	if (pipeline->existing != NULL && pipeline->existing->old_defaults != NULL)
+		chosen = tk_merge_options(chosen, tk_make_resets(pipeline->existing->old_defaults));
+	apply_rules(pipeline_rules, &use, chosen);
 	if (pipeline->existing == NULL && pipeline->d.routing.leaves)
 		apply_rules(creation_rules, &use, pipeline->d.raw_options);
 	advise_on_names(pipeline);

@@ -276,6 +276,6 @@ tk_plan_records_of_tables(const TkPlannedPipeline *pipeline)
 		(void) tk_report_row(pipeline->report, "TRUNCATE", TK_CHECK_OK,
 							 psprintf("a TRUNCATE reaches only one partition of a topic, and the topics of these "
 									  "tables have several: %s", tk_join_first_names(spread)),
-							 "Use DELETE instead. Or take \"truncate\" out of the option operations, and set "
-							 "\"auto_repair\": \"all\", which sends a delete for each key.");
+							 "Use DELETE instead. Or take \"truncate\" out of the option operations. With the "
+							 "default \"auto_repair\": \"all\" the pipeline then sends a delete for each key.");
 }

@@ -168,6 +168,22 @@ look_at_limit(const Survey *s, const char *setting, int used, int limit)
 			used < limit ? NULL : tk_propose_setting(setting, psprintf("%d", limit + SPARE_PLACES), true));
 }
 
+/* A pipeline starts without a place for its repairer, so the lack of that place is only advice. */
+static void
+look_at_workers(const Survey *s)
+{
+	const char *setting = "max_worker_processes";
+	int			used = tk_count_background_workers();
+
+	if (used + 1 != max_worker_processes)
+		look_at_limit(s, setting, used, max_worker_processes);
+	else
+		add_row(s, setting, TK_CHECK_OK,
+				psprintf("%d of %d are in use, so a new pipeline would leave none for automatic repairs",
+						 used, max_worker_processes),
+				tk_propose_setting(setting, psprintf("%d", max_worker_processes + SPARE_PLACES), true));
+}
+
 static int
 count_slots(void)
 {
@@ -221,7 +237,7 @@ look_at_server(Survey *s)
 	if (passes(s, "wal_level", check_wal_level))
 		add_row(s, "wal_level", TK_CHECK_OK, GetConfigOption("wal_level", false, false), NULL);
 	look_at_limit(s, "max_replication_slots", count_slots(), max_replication_slots);
-	look_at_limit(s, "max_worker_processes", tk_count_background_workers(), max_worker_processes);
+	look_at_workers(s);
 	if (max_slot_wal_keep_size_mb < 0)
 		add_row(s, "max_slot_wal_keep_size", TK_CHECK_WARNING, "while Kafka is away, the server keeps all WAL until the disk is full",
 				"Set the limit that the row \"disk\" proposes. A pipeline that needs more WAL than that stops as slot_lost.");
@@ -1087,6 +1103,7 @@ tk_check(PG_FUNCTION_ARGS)
 	if (passes(s, "options", check_options))
 	{
 		add_misreadings(s, s->options->misreadings);
+		add_advice(s, tk_advise_on_old_defaults(&s->plan));
 		add_advice(s, tk_advise_on_server(&s->plan));
 		look_at_pipeline(s);
 		if (s->start != NULL)

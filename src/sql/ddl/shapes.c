@@ -64,7 +64,7 @@ describe_columns(const TkSentTable *table, Relation rel, const List *decided, Tk
 	shape->relid = table->relid;
 	tk_describe_columns(shape, descriptor, published, &types);
 	apply_masks(decided, shape);
-	(void) tk_apply_value_modes(shape, descriptor, table->d, table->options);
+	(void) tk_apply_value_modes(shape, descriptor, table->options);
 	(void) tk_apply_domains(shape, descriptor, table->options->layout.like_debezium);
 	ReleaseTupleDesc(descriptor);
 	tk_fit_types(shape, table->options->format, table->options->scalars);

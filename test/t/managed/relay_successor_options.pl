@@ -11,11 +11,11 @@ use TransactionalKafka;
 my %others = (
 	'its effect on each table is compared' => [qw(columns exclude include mask topic where)],
 	'it is inherited, and compared only if it is given' => [qw(continue_source progress_topic transactional_id_prefix)],
+	'it is inherited, and the forms of keys are compared' => [qw(source_defaults)],
 	'it is a remedy, which the user may have set by SQL' =>
-	  [qw(cut_large_values ignore_warnings oversize register_schemas undeliverable)],
+	  [qw(cut_large_values ignore_warnings register_schemas undeliverable)],
 	'it only concerns later snapshots, repairs and migrations' => [
-		qw(auto_delete auto_repair expect follow resend_history resend_shared_keys resync_after_rewrite
-		  set_replica_identity snapshot)
+		qw(auto_delete auto_repair expect follow resend_history resend_shared_keys set_replica_identity snapshot)
 	],
 	'it changes no record' => [
 		qw(checkpoint_interval checkpoint_max_bytes checkpoint_max_records checkpoint_timeout create_topics hosts
@@ -41,7 +41,8 @@ sub list_differences
 BEGIN;
 INSERT INTO kafka.relay_lost_note VALUES (jsonb_build_object('is', 'pipeline', 'pipeline', 'p',
 	'options', kafka.relay_digest_options('$lost')) || '$fields', true);
-SELECT kafka.relay_list_differences(jsonb_populate_record(NULL::kafka.pipeline, '{"name": "p", "options": $own}'));
+SELECT kafka.relay_list_differences(jsonb_populate_record(NULL::kafka.pipeline,
+	'{"name": "p", "options": $own, "old_defaults": {"children": false}}'));
 ROLLBACK;
 SQL
 }
@@ -54,5 +55,6 @@ is(list_differences('{}', '{"skip_unchanged": true, "tombstones": false}', '{}')
 is(list_differences('{"toast": "fetch"}', '{"toast": "fetch", "time_precision": "milliseconds"}', '{"edition": 2}'),
 	'had no option "time_precision"', 'a relay of 1.7 did not have an option of a later release');
 is(list_differences('{"cut_large_values": true}', '{}', '{"edition": 2}'), '', 'a remedy is no difference');
+is(list_differences('{}', '{"children": false}', '{"edition": 2}'), '', 'an old default is no difference');
 
 done_testing();

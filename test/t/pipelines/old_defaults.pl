@@ -1,0 +1,108 @@
+# A pipeline of an earlier release keeps its defaults as ordinary options, until the user resets them.
+use strict;
+use warnings;
+
+use IPC::Run ();
+use JSON::PP ();
+use Test::More;
+use TransactionalKafka;
+
+my $node = new_node('main');
+my $old  = '"follow": "table", "auto_repair": "off", "resend_history": true';
+my $reset = <<'SQL';
+SELECT kafka.alter_pipeline(name, (SELECT jsonb_object_agg(key, 'null'::jsonb) FROM jsonb_each(old_defaults)))
+FROM kafka.pipeline WHERE old_defaults <> '{}'
+SQL
+
+sub is_json
+{
+	my ($sql, $expected, $name, %o) = @_;
+
+	return is_deeply(JSON::PP::decode_json(query($node, $sql, %o)), JSON::PP::decode_json($expected), $name);
+}
+
+create_server($node);
+
+# The subject, the given options and the earlier row or note; then the old defaults and the other resulting options
+foreach my $case (
+	[ 'a stored pipeline', 'stored', '{}', '{"old_defaults": null}', $old, '"snapshot": "none"' ],
+	[ 'options that the user has set', 'stored', '{"snapshot": "initial", "follow": "name", "auto_repair": "rows"}',
+		'{}', '"resend_history": true', '"snapshot": "initial", "follow": "name", "auto_repair": "rows"' ],
+	[ 'the removed options', 'stored', '{"oversize": "dead_letter", "resync_after_rewrite": "on"}', '{}',
+		$old =~ s/"off"/"rows"/r, '"snapshot": "none", "undeliverable": "dead_letter"' ],
+	[ 'removed options without an effect', 'stored',
+		'{"oversize": "dead_letter", "undeliverable": "fail", "resync_after_rewrite": false}',
+		'{}', $old, '"snapshot": "none", "undeliverable": "fail"' ],
+	[ 'a successor that SQL creates', 'heir', '{}', '{}', $old ],
+	[ 'a successor in a container', 'container', '{}', '{}', '' ],
+	[ "a successor of today's release", 'heir', '{}', '{"old_defaults": {}}', '' ],
+	[ 'a successor of an upgraded pipeline', 'container', '{"follow": "name"}', qq({"old_defaults": {$old}}),
+		'"auto_repair": "off", "resend_history": true', '"follow": "name"' ],
+	[ 'a relay with the defaults', 'relay', '{}', '{"store": true, "confirm": "disk"}',
+		'"store": true, "confirm": "disk", "adopt": false' ],
+	[ 'a relay without notes', 'relay', '{"adopt": true}', '{}', '"store": true, "confirm": "disk"', '"adopt": true' ],
+	[ 'the relay of a file', 'relay', '{}', '{"store": "auto", "confirm": "kafka"}', '' ])
+{
+	my ($name, $subject, $given, $earlier, $kept, $other) = @$case;
+	my $options = join ', ', $kept || (), $other // ();
+
+	is_json("SELECT to_jsonb(c) FROM kafka.convert_options('$subject', '$given', '$earlier') c",
+		qq({"old_defaults": {$kept}, "options": {$options}}), "the options of $name");
+}
+is(query($node, <<'SQL'), "f|false\nt|", "only a relay's pipeline from before 1.8 keeps the defaults out of its keys");
+BEGIN;
+INSERT INTO kafka.relay (name, include) VALUES ('r', '.*');
+SELECT has, options -> 'source_defaults' FROM unnest('{f, t}'::boolean[]) has,
+	kafka.convert_options('stored', '{"column_defaults": "schema"}', jsonb_build_object('has_source_defaults', has));
+ROLLBACK;
+SQL
+
+query($node, 'CREATE TABLE orders (id int PRIMARY KEY); CREATE TABLE swapped (id int PRIMARY KEY)');
+create_pipeline($node, 'aged', tables => [qw(orders swapped)], options => { undeliverable => 'dead_letter' });
+IPC::Run::run([ 'pg_dump', $node->connstr('postgres') ], '>', \my $dump) or die 'pg_dump has failed';
+query($node, q(CALL kafka.drop_pipeline('aged')));
+
+sub restore
+{
+	my ($database, $sql) = @_;
+
+	query($node, "CREATE DATABASE $database");
+	$node->safe_psql($database, $sql);
+	return (database => $database);
+}
+
+my $stored = q(SELECT jsonb_build_array(options, old_defaults) FROM kafka.pipeline);
+is_json($stored, '[{"undeliverable": "dead_letter"}, {}]', "today's dump keeps today's defaults",
+	restore('today', $dump));
+
+# Version 1.8 has dumped the pipeline without the last column, and its user has written "oversize".
+$dump =~ s/^(COPY kafka\.pipeline .*), old_defaults(\).*\n.*)"undeliverable"(.*)\\N\t\{\}$/$1$2"oversize"$3t/m
+  or die 'the dump lacks the pipeline';
+my $converted = qq([{$old, "snapshot": "none", "undeliverable": "dead_letter"}, {$old}]);
+my %in = restore('untriggered',
+	$dump =~ s/^COPY kafka\.pipeline .*?^\\\.\n/ALTER TABLE kafka.pipeline DISABLE TRIGGER ALL;\n${^MATCH}/mspr
+	  . 'ALTER TABLE kafka.pipeline ENABLE TRIGGER ALL;');
+query($node, q(CALL kafka.resume('aged')), %in);
+is_json($stored, $converted, 'resume() converts a pipeline that was restored without triggers', %in);
+query($node, q(CALL kafka.drop_pipeline('aged')), %in);
+
+%in = restore('earlier', $dump);
+is_json($stored, $converted, 'a restore converts the pipeline of an earlier dump', %in);
+query($node, q(CALL kafka.resume('aged')), %in);
+query($node, 'DROP TABLE swapped; CREATE TABLE swapped (id int PRIMARY KEY)', %in);
+is(pipeline_field($node, 'aged', 'tables', %in), '{orders}', 'the restored pipeline follows no name');
+
+my $advice = q(SELECT state, found, hint FROM kafka.check('kafka', 'aged') WHERE item ~ '^(old defaults|option )');
+is( query($node, $advice, %in),
+	"ok|these defaults of an earlier release are kept: {$old}|To take today's defaults: SELECT kafka.alter_pipeline("
+	  . q['aged', '{"follow": null, "auto_repair": null, "resend_history": null}');],
+	'kafka.check() lists the old defaults, and calls none of them idle');
+
+query($node, q(SELECT kafka.alter_pipeline('aged', '{"resend_history": true}')), %in);
+query($node, $reset, %in);
+is_json($stored, '[{"resend_history": true, "snapshot": "none", "undeliverable": "dead_letter"}, {}]',
+	'the reset takes out the old defaults, except one that the user has chosen since', %in);
+is(pipeline_field($node, 'aged', 'tables', %in), '{orders,swapped}', 'after the reset the pipeline follows names');
+is(query($node, $advice, %in), '', 'after the reset kafka.check() has no such advice');
+
+done_testing();
