@@ -125,7 +125,7 @@ def measure_partitions(settings, size):
     """Also returns the time of ADD COLUMN before there is a pipeline."""
     script(SETUP + PARTITIONS, size=size)
     alone = commands_ms(settings, {ADD_COLUMN: PARTITION_COMMANDS[ADD_COLUMN]})[ADD_COLUMN]
-    options = """'{"resync_after_rewrite": true, "tables": {"parted": {"mask": {"email": "omit"}}}}'"""
+    options = """'{"tables": {"parted": {"mask": {"email": "omit"}}}}'"""
     found = {
         "partitions: create_pipeline":
             session_ms(f"CALL kafka.create_pipeline('many', 'kafka', publication => 'p', options => {options})", ""),
@@ -157,5 +157,5 @@ def measure(settings, results):
                                ("a command on one table with topic_rules", RULE_COMMANDS, GROWTH_ON_ONE_TABLE),
                                ("a command on all partitions", PARTITION_COMMANDS, GROWTH_ON_ALL_PARTITIONS)):
         results.at_most(f"largest growth of {what}", max(rows[label]["growth"] for label in labels), goal)
-    results.at_most(f"ADD COLUMN on {few:,} partitions with resync_after_rewrite / without a pipeline",
+    results.at_most(f"ADD COLUMN on {few:,} partitions with / without a pipeline",
                     found[few][ADD_COLUMN] / alone[few], 2)

@@ -12,7 +12,7 @@ ONLY_WITH_RELAY = {
 FEATURES = CHECKS | ONLY_WITH_RELAY | {
     # rounds
     "plain_envelope", "debezium_scalars", "connect_schemas", "avro", "backward", "protobuf", "json_schema",
-    "no_tombstones", "transaction_metadata", "concurrent_checkpoints", "send_truncate", "resync_after_rewrite",
+    "no_tombstones", "transaction_metadata", "concurrent_checkpoints", "send_truncate", "resend_history",
     "toast_fetch", "compacted", "send_generated", "follow_name", "publication", "all_tables", "patterns", "pgoutput",
     "spill", "held_start", "pause", "terminate", "failpoint", "crash",
     # tables

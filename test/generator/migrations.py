@@ -54,7 +54,7 @@ def add_column_default(author):
     column = f"{identifier(author.new_name())} {type_.name}{author.random.choice(['', ' NOT NULL'])}"
     alter(author, f"ADD {column} DEFAULT {type_.sample(author.random)}",
           warns=["column_added", "rewritten", *list_rewrite_losses(author, type_.name)],
-          repeats="resync_after_rewrite" in author.round.options or type_.name == "amount",
+          repeats=type_.name == "amount",
           new_values=author.scenario["new_values"] or type_.name == "amount")
 
 
@@ -288,7 +288,7 @@ def swap(author):
     author.run(f"INSERT INTO t_new ({columns}) SELECT {columns} FROM {scenario.table}"
                + author.random.choice(["", " WHERE v / 1000 % 3 > 0"]))
     author.run(f"DROP TABLE {scenario.table}", warns=["table_gone", "replaced", "not_sent"], **AWAY,
-               auto_delete=scenario["auto_delete"] if "follow" in author.round.options else ())
+               auto_delete=scenario["auto_delete"] if author.round.follows_name else ())
     author.run(f"ALTER TABLE t_new RENAME TO {scenario.table}",
                warns=["renamed"] * (author.round.membership == "all_tables"))
     if author.random.random() < 0.8:
@@ -389,8 +389,8 @@ def weigh_migrations(author):
         "unlogged_partition": harmful * has_parts,
         "unlogged": 2 * harmful * (single and sends_all),
         "rename_table": harmful / 2,
-        # Without the option "follow" the new table has none of the old one's options.
-        "swap": 2 * harmful * (single and alone and ("follow" in round_.options or not options))
+        # With "follow": "table" the new table has none of the old one's options.
+        "swap": 2 * harmful * (single and alone and (round_.follows_name or not options))
         * round_.has_event_triggers,
         "cancel_snapshot": harmful / 2,
         "add_volatile_column": 2 * harmful,

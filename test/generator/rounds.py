@@ -140,16 +140,17 @@ class Round:
             "max_concurrent_checkpoints": dice.maybe("concurrent_checkpoints", 0.2) and 3,
             "operations": dice.maybe("send_truncate", 0.3 * (not self.compacted))
             and ["insert", "update", "delete", "truncate"],
-            "resync_after_rewrite": dice.maybe("resync_after_rewrite", 0.3),
+            "resend_history": dice.maybe("resend_history", 0.3),
             "toast": dice.maybe("toast_fetch", 0.4 * (not self.compacted)) and "fetch",
-            "auto_repair": self.auto_repair,
+            "auto_repair": self.auto_repair != "all" and (self.auto_repair or "off"),
             "generated_columns": self.sends_generated,
             "include": self.membership == "patterns" and [r"s\d+\.(t|renamed|odd.*)"],
-            "follow": dice.maybe("follow_name", 0.5) and "name",
+            "follow": not dice.maybe("follow_name", 0.5) and "table",
             # The broker's cleaner must leave the records, because the way to the last one is checked too.
             "topic_config": self.compacted and {"cleanup.policy": "compact", "min.compaction.lag.ms": "86400000"},
             "topic_partitions": self.compacted and 2}
         self.options = {name: value for name, value in options.items() if value}
+        self.follows_name = "follow" not in self.options
         self.fetches = self.compacted or "toast" in self.options
         self.tombstones = not self.plain
         if dice.maybe("no_tombstones", 0.1 * (self.tombstones and not self.compacted)):

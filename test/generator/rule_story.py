@@ -92,7 +92,7 @@ def weigh_migrations(writer, table):
         add_column: 2, add_column_default: 1, drop_column: len(writer.list_ordinary(table)) > 3, rename_column: 4,
         exchange_columns: 1, replace_column: 2, copy_values: 0.5, retype: 0.7, rename_table: 1.5, set_schema: 0.7,
         rename_schema: 0.7, back_up: 2 * has_room, add_table: 0.5 * has_room,
-        swap: 4 * (not children and ("follow" in writer.round.options or not table.masks)),
+        swap: 4 * (not children and (writer.round.follows_name or not table.masks)),
         add_part: has_room and bool(children), attach: 3 * (has_room and bool(children)),
         detach: 5 * (len(children) > table.is_partitioned), rename_part: bool(children),
         add_rule: 1.5, remove_rule: 4 * bool(model.own_rules), set_mask: 0.5 * (not children and not table.masks),
@@ -246,7 +246,7 @@ def back_up(writer, table, name=None):
 
 def swap(writer, table):
     """The new table is judged by the name that it takes, but a rule that has singled out its column holds."""
-    model, name, follows = writer.model, table.name, "follow" in writer.round.options
+    model, name, follows = writer.model, table.name, writer.round.follows_name
     masks = model.list_inherited_masks(table) if follows else dict(table.masks)
     is_sent_early = writer.round.takes_new_tables and writer.random.random() < 0.4
     new = back_up(writer, table, writer.new_name("new" if is_sent_early else UNSENT))

@@ -35,8 +35,6 @@ def list_facts(scenario: Scenario, warns: frozenset[str]) -> dict[str, object]:
              "value_missing": lacks_ranges(scenario) and "toasted" in scenario.features}
     return {"lacks_ranges": lacks_ranges(scenario), "joins_late": joins_late(scenario),
             "only_doubted": "skipped" not in warns,
-            "repeats": scenario["repeats"] or (is_doubted or scenario["misplaced"])
-            and "resync_after_rewrite" in scenario.round.options,
             "warns": warns | {kind for kind, has_cause in kinds.items() if has_cause}}
 
 

@@ -33,10 +33,10 @@ def judge(scenario, differences, warnings):
     if scenario["only_doubted"] and "skipped" in kinds:
         kinds = (kinds | scenario["warns"]) - {"skipped"}
     excused = set().union(*(EXCUSES.get(kind, ()) for kind in kinds))
-    # With resync_after_rewrite a snapshot replaces the warning about values, until it is cancelled or refused.
-    # So does the snapshot of a table that comes back, because the table has left without its warnings.
+    # The snapshot of a table that comes back replaces the warning about values, until it is cancelled or refused,
+    # because the table has left without its warnings.
     has_lost_warning = any("value" in EXCUSES[kind] for kind in SETTLED_BY_RESYNC.intersection(scenario["left_with"]))
-    if (("resync_after_rewrite" in scenario.round.options or has_lost_warning)
+    if (has_lost_warning
             and any("was cancelled" in reason or "cannot read it by ranges" in reason for _, reason in warnings)):
         excused.add("value")
     # A relay has this reason where a rewrite has made other values than its cast.

@@ -8,6 +8,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(verify);
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 my @tables = qw(grown keyless appended toasted narrow whole);
 

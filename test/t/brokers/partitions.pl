@@ -11,6 +11,9 @@ use Swaps qw(kinds_of);
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 # number of the request that ends a transaction
 my $end_txn = 26;
 

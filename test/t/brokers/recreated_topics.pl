@@ -7,6 +7,9 @@ use Outages qw(await_metadata recreate_topic);
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 # glibc overwrites all memory that is freed, so that a later use of it doesn't go unnoticed.
 local $ENV{GLIBC_TUNABLES} = 'glibc.malloc.tcache_count=0:glibc.malloc.perturb=165';
 

@@ -8,6 +8,9 @@ use Proxy;
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $produce = 0;
 my $topic   = 'stranded.public.t';
 my $proxy   = Proxy->new;

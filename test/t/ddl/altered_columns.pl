@@ -7,6 +7,9 @@ use JSON::PP ();
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $registry = HttpServer->new(sub { return $_[0] =~ /^POST/ ? '{"id":1}' : '[]'; });
 my $node = new_node('main', 'client_min_messages = warning');
 

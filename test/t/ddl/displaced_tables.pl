@@ -6,6 +6,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(verify repair);
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main', "client_min_messages = error\n");
 my $selects = query($node, 'SHOW server_version_num') >= 150000;
 create_server($node);

@@ -6,6 +6,9 @@ use Swaps qw(kinds_of tables_of);
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main', 'deadlock_timeout = 100ms');
 
 create_server($node);

@@ -6,6 +6,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(verify);
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main', "client_min_messages = warning\ntrack_counts = off\n");
 create_server($node);
 

@@ -108,7 +108,7 @@ subtest 'a mask moves at REPEATABLE READ while the pipeline changes' => sub {
 
 subtest 'twenty times the tables' => sub {
 	my @commands = (
-		join(';', @history) =~ s/@/three/gr,
+		join(';', grep { !/RENAME TO/ } @history) =~ s/\@_old/\@_copy/r =~ s/@/three/gr,
 		'ALTER TABLE hidden ADD c int; ALTER TABLE hidden RENAME c TO d; ALTER TABLE hidden DROP d',
 		'CREATE TABLE four (id int PRIMARY KEY); ALTER PUBLICATION users ADD TABLE four; '
 		  . 'ALTER PUBLICATION users DROP TABLE four; DROP TABLE four');
@@ -133,6 +133,7 @@ SQL
 	my $set_table = q(SELECT kafka.set_table('unrelated_own', 'hidden', '{"topic": %s}'););
 	my @redefinitions = (
 		'ALTER TABLE hidden RENAME email TO mail',
+		'ALTER TABLE many.t_1 RENAME TO old; CREATE TABLE many.t_1 (id int PRIMARY KEY)',
 		sprintf($set_table, '"own.topic"'),
 		sprintf($set_table, '"own.topic"') . 'ALTER TABLE hidden RENAME TO veiled',
 		q(SELECT kafka.add_table('unrelated_own', 'away.extra')),

@@ -12,6 +12,9 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 
+# Debezium makes no repairs.
+use_options(auto_repair => 'off');
+
 $ENV{PGCLIENTENCODING} = 'UTF8';
 my $node = new_node('main', "listen_addresses = '127.0.0.1'\n");
 my $registry = SchemaRegistry->new;

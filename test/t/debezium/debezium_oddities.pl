@@ -9,6 +9,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(plant verify);
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $registry = SchemaRegistry->new;
 my $node = new_node('main', "client_min_messages = error\n");
 create_server($node, options => { 'schema.registry.url' => $registry->url });

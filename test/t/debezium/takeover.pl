@@ -68,7 +68,7 @@ subtest 'at the slot' => sub {
 	all_sent($node, 'to_slot');
 	is(changes_in('to_slot.public.orders'), $all, 'all that the slot has is sent');
 	is(changes_in('to_slot.public.audit'), '', '... but no table that include leaves out');
-	is(query($node, 'SELECT options FROM kafka.pipelines'), '{"include": ["public.orders"]}',
+	is(query($node, 'SELECT options FROM kafka.pipelines'), '{"include": ["public.orders"], "snapshot": "none"}',
 		'the starting point is no stored option');
 	fails_with($node, q{SELECT kafka.alter_pipeline('to_slot', '{"start_slot": "debezium"}')},
 		qr/the starting point of pipeline "to_slot" can't be changed/, '... and cannot be set later');

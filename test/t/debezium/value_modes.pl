@@ -12,6 +12,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(verify repair);
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 $ENV{PGCLIENTENCODING} = 'UTF8';
 my $worker = ConnectWorker->new;
 my $node = new_node('main', "listen_addresses = '127.0.0.1'\nclient_min_messages = error\n");

@@ -9,6 +9,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(verify);
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 my $registry = SchemaRegistry->new(compatibility => 'BACKWARD');
 my $shown = q(SELECT string_agg("table" || ' ' || kind, ', ' ORDER BY "table"::text) FROM kafka.warnings);

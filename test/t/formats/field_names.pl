@@ -11,6 +11,9 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 local $ENV{PGCLIENTENCODING} = 'UTF8';
 my $registry = SchemaRegistry->new(compatibility => 'BACKWARD');
 my $node = new_node('main', 'client_min_messages = error');

@@ -13,6 +13,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(repair summary verify);
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 my $registry = ForgetfulRegistry->new;
 my $gate = RegistryGate->new($registry->url);

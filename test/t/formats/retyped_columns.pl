@@ -10,6 +10,9 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $registry = SchemaRegistry->new(compatibility => 'BACKWARD');
 my $node = new_node('main', 'client_min_messages = warning');
 my $json = JSON::PP->new->utf8->canonical;
@@ -128,11 +131,10 @@ foreach my $case ([ 'cidr', '10.0.0.1/32', 'inet', 'key_changed rewritten' ], [ 
 }
 
 create_pipeline($node, 'resynced', tables => ['timed'],
-	options => { scalars => 'debezium', resync_after_rewrite => JSON::PP::true, topic_partitions => 1 });
-is(messages_of('ALTER TABLE timed ALTER at TYPE timestamp(6)'), '', 'resync_after_rewrite takes the place of the warning');
-settle($node, 'resynced');
-is_deeply([ map { value($_)->{after}{at} } consume('resynced.public.timed') ], [ 1577836800000, 1577836800000000 ],
-	'… and brings the values in their new unit');
+	options => { scalars => 'debezium', auto_repair => 'all', topic_partitions => 1 });
+query($node, 'ALTER TABLE timed ALTER at TYPE timestamp(6)');
+is_deeply([ map { value($_)->{after}{at} } consume_until('resynced.public.timed', 2) ],
+	[ 1577836800000, 1577836800000000 ], 'an automatic repair brings the values in their new unit');
 
 query($node, 'DROP SCHEMA ' . join(', ', map { "c$_" } 0 .. $#cases) . ' CASCADE');
 query($node, "CALL kafka.drop_pipeline('$_')") foreach qw(retyped_readable retyped_debezium resynced);

@@ -8,6 +8,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(plant repair verify warning_kinds);
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $registry = SchemaRegistry->new(compatibility => 'BACKWARD');
 my $node = new_node('main');
 my @variants = (

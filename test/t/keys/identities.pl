@@ -13,6 +13,9 @@ use TransactionalKafka;
 
 use PostgreSQL::Test::Utils;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 # A registry that takes every schema
 my $schemas = PostgreSQL::Test::Utils::tempdir;
 my $registry = HttpServer->new(sub {

@@ -7,6 +7,9 @@ use BothWays;
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main', 'client_min_messages = error');
 create_server($node);
 my $version = query($node, 'SHOW server_version_num');

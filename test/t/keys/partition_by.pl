@@ -9,6 +9,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(verify repair warning_kinds);
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $partitions = 6;
 my $registry = SchemaRegistry->new;
 my $node = new_node('main', "client_min_messages = error\n");

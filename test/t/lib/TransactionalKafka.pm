@@ -35,7 +35,7 @@ use Test::More ();
 our @EXPORT = qw(broker start_broker create_topic kafka_tool new_node freeze crash await_crash create_server create_pipeline pipeline_field state
   wait_for_state worker_pid peak_memory with_new_worker terminate_worker query quote consume consume_until value values_of
   wait_until set_failpoint clear_failpoint logged start_anew table_pipeline is_sent all_sent fails_with is_stopped resume_stops background_sql
-  new_standby fast_compression settle is_check_all by_tier seed state_between_starts);
+  new_standby fast_compression settle is_check_all by_tier seed state_between_starts use_options);
 
 # No server may use the caller's AWS credentials or proxy, or ask an endpoint or name server on another machine.
 # test/run/run_as does the same, but a test can also be started by prove.
@@ -409,6 +409,16 @@ SQL
 	return;
 }
 
+my %file_options;
+
+# Gives these options to each later call of create_pipeline() that doesn't name them.  It is for a file whose subject
+# needs another value than the default: a file about lasting warnings calls use_options(auto_repair => 'off').
+sub use_options
+{
+	%file_options = @_;
+	return;
+}
+
 # Creates a pipeline: create_pipeline($node, $name, tables => [...] | publication => ..., options => {...}, server =>
 # 'kafka', database => ...). Returns when it has settled or stopped, or with settle => 0 as soon as the SQL call does.
 sub create_pipeline
@@ -421,7 +431,7 @@ sub create_pipeline
 	push @arguments, 'publication => ' . quote($o{publication}) if $o{publication};
 
 	# pass plain bytes, like the names in tests; otherwise Perl would encode them twice
-	my $options = JSON::PP->new->canonical->ascii->encode($o{options} || {});
+	my $options = JSON::PP->new->canonical->ascii->encode({ %file_options, %{ $o{options} || {} } });
 	utf8::downgrade($options);
 	push @arguments, 'options => ' . quote($options);
 	query($node, 'CALL kafka.create_pipeline(' . join(', ', @arguments) . ')', database => $o{database});

@@ -142,10 +142,18 @@ my $broker = start_broker('tutorials');
 $ours{'kafka:19092'} = $broker->address;
 
 my $server;
+
+sub settle_server
+{
+	wait_until { query($server, 'SELECT count(*) FROM kafka.warnings') == 0 } 'the automatic repair';
+	settle($server, $_) foreach split /\n/, query($server, 'SELECT pipeline FROM kafka.pipelines');
+	return;
+}
+
 follow(
 	'tutorial',
 	start  => sub { add_database('postgres', $server = new_node('main'), 'first_pipeline.sql') },
-	settle => sub { settle($server, $_) foreach split /\n/, query($server, 'SELECT pipeline FROM kafka.pipelines') },
+	settle => \&settle_server,
 	stop   => sub { $server->stop; $broker->delete_topics });
 
 my ($source, $container);

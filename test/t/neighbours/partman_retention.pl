@@ -8,6 +8,9 @@ use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.  A retired partition is to get a snapshot.
+use_options(auto_repair => 'off', resend_history => \1);
+
 chomp(my $shared = qx(pg_config --sharedir));
 my ($control) = grep { -e } map { "$_$shared/extension/pg_partman.control" } $ENV{TK_STAGE}, '';
 

@@ -8,6 +8,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(verify repair);
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = start_with_extension('pg_partman', schema => 'partman');
 
 # Version 5 has dropped the type "native", and has moved the parameter.

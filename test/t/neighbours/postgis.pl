@@ -9,6 +9,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(repair);
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = start_with_extension('postgis');
 my @pipelines = qw(postgis postgis_debezium);
 

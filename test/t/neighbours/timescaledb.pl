@@ -10,6 +10,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(verify repair);
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = start_with_extension(
 	'timescaledb',
 	preload       => 1,

@@ -60,8 +60,6 @@ my @cases = (
 	[ 'operations', 'of its own', '{outbox}', "$inserts, $outbox", '{outbox, plain}' ],
 	[ 'tombstones', 'no record of their own', '{plain}', '"tombstones": false, "envelope": "plain"', undef,
 		'"tombstones": false' ],
-	[ 'oversize', 'undeliverable', '{plain}', '"oversize": "fail", "undeliverable": "fail"', undef,
-		'"oversize": "fail"' ],
 	[ 'confluent_decimal', 'not protobuf', '{plain}', '"confluent_decimal": true', undef,
 		'"confluent_decimal": true, "format": "protobuf"' ],
 	[ 'column_types', 'no schemas', '{plain}', '"column_types": true', undef, '"column_types": true, "schemas": true' ],
@@ -77,7 +75,7 @@ my @cases = (
 		'"tables": {"child": {"topic": "idle_child"}}' ],
 	[ 'auto_delete of table public.plain', 'auto_repair', '{plain}',
 		'"auto_repair": "rows", "tables": {"plain": {"auto_delete": "replaced"}}', undef,
-		'"auto_repair": "all", "tables": {"plain": {"auto_delete": "replaced"}}' ]);
+		'"tables": {"plain": {"auto_delete": "replaced"}}' ]);
 
 # Adds a case for each option that is idle with the same other options.
 sub add_cases
@@ -99,8 +97,9 @@ add_cases('no schema registry', '{plain}', undef, '"format": "avro"',
 add_cases('no updates and deletes', '{plain}', $inserts, undef,
 	resend_shared_keys => 'false', deletes => '"drop"', tombstones => 'false', set_replica_identity => 'true');
 add_cases('outboxes', '{outbox}', $outbox, undef,
-	resync_after_rewrite => 'true', envelope => '"plain"', default_key => '"primary_key"');
-add_cases('auto_repair is off', '{plain}', '"snapshot": "none"', undef, resend_history => 'false');
+	envelope => '"plain"', default_key => '"primary_key"');
+add_cases('auto_repair is off', '{plain}', '"snapshot": "none", "auto_repair": "off"', undef,
+	resend_history => 'true');
 add_cases('create_topics', '{plain}', '"create_topics": false', undef,
 	topic_partitions => 2, topic_replication_factor => 1, topic_config => '{"retention.ms": "1000"}');
 push @cases,
@@ -118,6 +117,8 @@ foreach my $case (@cases)
 	like(advice($tables, $options), qr/\Aoption \Q$option\E\|ok\|[^|]*\Q$cause\E[^|]*\|.+\z/, "$option: $cause");
 	is(advice($other_tables // $tables, $other_options // $options), '', '... and no advice where it has an effect');
 }
+is(advice(@$_), '', "the defaults give no advice for $_->[0]")
+  foreach [ '{plain}', '' ], [ 'inserts', '' ], [ '{outbox}', $outbox ];
 is(advice('{plain}', '"skip_unchanged": false'), '', 'an option that is switched off');
 like(advice('{plain}', '"skip_unchanged": true, "tables": {"plain": {"columns": ["id"]}}'), qr/\|Leave the option out/,
 	'REPLICA IDENTITY FULL is not proposed with a column list, which would make updates fail')
@@ -134,6 +135,7 @@ subtest 'a pipeline that exists' => sub {
 
 	create_pipeline($node, 'idle', tables => [qw(plain parent)],
 		options => {
+			auto_repair => 'rows',
 			skip_unchanged => JSON::PP::true,
 			subject_strategy => 'record',
 			transactional_id_prefix => 'idle_ids',

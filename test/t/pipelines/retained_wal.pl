@@ -7,6 +7,9 @@ use warnings;
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $broker  = start_broker('own');
 my $address = $broker->address;
 my $node    = new_node('main', "min_wal_size = 32MB\nmax_wal_size = 64MB\n");

@@ -166,7 +166,7 @@ SQL
 	is_stopped($node, 'wo_blobs', 'failed', 'a change of table "public\.wo_blobs" can\'t be decoded: column "body": invalid memory alloc request size');
 	skips('wo_blobs', 'an INSERT into table "public\.wo_blobs", key \{"id":2\}: change 2 of transaction');
 	is_sent('wo_blobs', [ 1, 3 ]);
-	query($node, q(SELECT kafka.alter_pipeline('wo_blobs', '{"oversize": "dead_letter"}')));
+	query($node, q(SELECT kafka.alter_pipeline('wo_blobs', '{"undeliverable": "dead_letter"}')));
 	query($node, <<'SQL');
 BEGIN;
 INSERT INTO wo_blobs VALUES (4, 'd');

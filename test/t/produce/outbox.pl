@@ -214,7 +214,7 @@ if ($node->pg_version >= 15)
 query($node, 'CREATE SCHEMA event; CREATE TABLE event.taken (id int PRIMARY KEY); CREATE TABLE event."a b" (id int PRIMARY KEY)');
 query($node, 'CREATE TABLE other_outbox (LIKE as_text); TRUNCATE as_text');
 outbox('outbox', 'as_text', tables => [ 'event.taken', 'other_outbox' ], set => '{"route": "outbox"}',
-	options => { operations => 'insert', progress_topic => 'outbox.event.position', oversize => 'dead_letter' });
+	options => { operations => 'insert', progress_topic => 'outbox.event.position', undeliverable => 'dead_letter' });
 query($node, q(SELECT kafka.set_table('outbox', 'other_outbox', '{"route": "outbox"}')));
 settle($node, 'outbox');
 query($node, q(INSERT INTO as_text VALUES ('1', 'both', 'k', 'v'); INSERT INTO other_outbox VALUES ('2', 'both', 'k', 'w')));

@@ -7,6 +7,9 @@ use BothWays;
 use Test::More;
 use TransactionalKafka;
 
+# The records are counted, so no repair may add any.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 create_server($node);
 my $version = query($node, 'SHOW server_version_num');

@@ -6,6 +6,9 @@ use BothWays;
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 my $lists = $node->pg_version >= 15;
 my %on = (generated_columns => \1, topic_partitions => 1);

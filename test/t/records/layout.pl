@@ -10,6 +10,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(plant repair);
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $registry = SchemaRegistry->new;
 my $node = new_node('main');
 create_server($node, options => { 'schema.registry.url' => $registry->url });

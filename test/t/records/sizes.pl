@@ -79,11 +79,11 @@ like(pipeline_field($node, 'docs', 'hint'), qr/max\.message\.bytes.*kafka\.resum
 unlike(slurp_file($node->logfile, $log), qr/xxxxxxxxxx/, '… without the record');
 is_deeply([ values_of('id', grep { value($_)->{id} > 1 } consume('docs.public.docs')) ], [], '… of its transaction nothing is there');
 
-query($node, q(SELECT kafka.alter_pipeline('docs', '{"oversize": "dead_letter"}')));
+query($node, q(SELECT kafka.alter_pipeline('docs', '{"undeliverable": "dead_letter"}')));
 query($node, q(CALL kafka.resume('docs')));
 all_sent($node, 'docs');
 my @docs = new_records('docs.public.docs', 200);
-is_deeply([ values_of('id', @docs) ], [ 1 .. 100, 102 .. 201 ], 'cockroach#80199, maxwell#1122: with oversize => dead_letter all others are there, in order');
+is_deeply([ values_of('id', @docs) ], [ 1 .. 100, 102 .. 201 ], 'cockroach#80199, maxwell#1122: with undeliverable => dead_letter all others are there, in order');
 my ($letter) = dead_letters('docs', 1);
 my $headers  = delete $letter->{headers};
 my $expected = letter('docs', topic => 'docs.public.docs', table => 'docs', record_key => '{"id":101}', size => $bytes,
@@ -147,7 +147,7 @@ query($node, q(CALL kafka.drop_pipeline('docs')));
 #
 my $megabytes = by_tier(8, 64);
 query($node, 'CREATE TABLE blobs (id int PRIMARY KEY, b bytea); ALTER TABLE blobs ALTER b SET STORAGE EXTERNAL');
-create_pipeline($node, 'blobs', tables => ['blobs'], options => { oversize => 'dead_letter', topic_partitions => 1 });
+create_pipeline($node, 'blobs', tables => ['blobs'], options => { undeliverable => 'dead_letter', topic_partitions => 1 });
 my $worker = worker_pid($node, 'blobs');
 query($node, <<"SQL");
 INSERT INTO blobs VALUES (1, '\\x00');
@@ -173,7 +173,7 @@ sub produced
 }
 
 create_topic('exact', { 'max.message.bytes' => 50_000 });
-create_pipeline($node, 'exact', server => 'small', options => { oversize => 'dead_letter', envelope => 'debezium', topic_partitions => 1 });
+create_pipeline($node, 'exact', server => 'small', options => { undeliverable => 'dead_letter', envelope => 'debezium', topic_partitions => 1 });
 
 # 61 bytes for the batch's header; 3 for the length, 3 for attributes, timestamp and offset, 1 for the key's length, 3
 # for the value's length, 1 for the number of headers
@@ -226,7 +226,7 @@ query($node, q(CALL kafka.drop_pipeline('exact')));
 #
 query($node, 'CREATE TABLE whole (id int PRIMARY KEY, body text); ALTER TABLE whole REPLICA IDENTITY FULL');
 query($node, q(INSERT INTO whole VALUES (1, repeat('w', 70000))));
-create_pipeline($node, 'whole', server => 'small', tables => ['whole'], options => { oversize => 'dead_letter', topic_partitions => 1, transaction_metadata => \1 });
+create_pipeline($node, 'whole', server => 'small', tables => ['whole'], options => { undeliverable => 'dead_letter', topic_partitions => 1, transaction_metadata => \1 });
 query($node, q(UPDATE whole SET body = 'short'; UPDATE whole SET body = repeat('w', 70000); DELETE FROM whole));
 all_sent($node, 'whole');
 is_deeply([ map { brief($_) } new_records('whole.public.whole', 1) ], ['{"id":1} -'], 'a DELETE whose old row is too large: the tombstone is sent');
@@ -245,7 +245,7 @@ create_pipeline($node, 'compressed', server => 'compressing', tables => ['docs']
 query($node, q(INSERT INTO docs VALUES (600, repeat('c', 3000000))));
 all_sent($node, 'compressed');
 is_deeply([ map { $_->{key} } new_records('compressed.public.docs', 1) ], ['{"id":600}'], 'a record that fits after compression is sent');
-query($node, q(SELECT kafka.alter_pipeline('compressed', '{"oversize": "dead_letter"}')));
+query($node, q(SELECT kafka.alter_pipeline('compressed', '{"undeliverable": "dead_letter"}')));
 settle($node, 'compressed');
 query($node, q(INSERT INTO docs VALUES (601, repeat('c', 3000000))));
 all_sent($node, 'compressed');
@@ -294,10 +294,10 @@ query($node, q(CALL kafka.drop_pipeline('later')));
 #
 # The option
 #
-my ($failed, undef, $stderr) = $node->psql('postgres', q(CALL kafka.create_pipeline('option', 'kafka', tables => '{docs}', options => '{"oversize": "drop"}')));
+my ($failed, undef, $stderr) = $node->psql('postgres', q(CALL kafka.create_pipeline('option', 'kafka', tables => '{docs}', options => '{"undeliverable": "drop"}')));
 isnt($failed, 0, 'another value of the option');
-like($stderr, qr/invalid value for option "oversize" of pipeline "option": "drop".*"fail" or "dead_letter"/s, '… is refused');
-create_pipeline($node, 'option', tables => ['docs'], options => { oversize => 'dead_letter' });
+like($stderr, qr/invalid value for option "undeliverable" of pipeline "option": "drop".*"fail" or "dead_letter"/s, '… is refused');
+create_pipeline($node, 'option', tables => ['docs'], options => { undeliverable => 'dead_letter' });
 ($failed, undef, $stderr) = $node->psql('postgres', q(SELECT kafka.set_table('option', 'docs', '{"topic": "option.dead_letter"}')));
 like($stderr, qr/table public\.docs of pipeline "option" can't have the topic "option\.dead_letter".*undeliverable/s, 'the topic of descriptions is no table\'s');
 query($node, q(CALL kafka.drop_pipeline('option')));
@@ -313,7 +313,7 @@ $locked->make_server($node, 'SASL_SSL', name => 'locked');
 query($node, 'TRUNCATE docs');
 $log = -s $node->logfile;
 create_pipeline($node, 'silent', server => 'locked', tables => ['docs'],
-	options => { envelope => 'plain', oversize => 'dead_letter', topic_partitions => 1, topic_config => { 'max.message.bytes' => 50_000 } });
+	options => { envelope => 'plain', undeliverable => 'dead_letter', topic_partitions => 1, topic_config => { 'max.message.bytes' => 50_000 } });
 query($node, q(INSERT INTO docs VALUES (1, 'small'); INSERT INTO docs VALUES (2, repeat('x', 2000000))));
 all_sent($node, 'silent');
 my $address = $locked->address;

@@ -9,6 +9,9 @@ use File::Basename qw(dirname);
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main', 'default_toast_compression = pglz');    # lz4 leaves more in the row
 my $filters = $node->pg_version >= 15;
 my %base = (snapshot => 'none', topic_partitions => 1);

@@ -114,7 +114,7 @@ migrate('CREATE TABLE users (id int PRIMARY KEY, email text); CREATE TABLE order
 create_storing_relay($node, 'ruled', $source);
 in_both("CREATE USER MAPPING FOR CURRENT_USER SERVER kafka OPTIONS (mask_key '$secret')");
 create_pipeline($node, "ruled_$_", database => $_, options => {
-	include => '.*', exclude => '.*_unsent', follow => 'name', envelope => 'plain', topic_partitions => 1,
+	include => '.*', exclude => '.*_unsent', auto_repair => 'off', envelope => 'plain', topic_partitions => 1,
 	column_rules => JSON::PP::decode_json($example)
 }) foreach @databases;
 
@@ -284,6 +284,7 @@ subtest 'renames and DETACH' => sub {
 		INSERT INTO cards VALUES (1, 'private', 'private');
 		ALTER SCHEMA old RENAME TO new; INSERT INTO new.keys VALUES (1, 'private');
 		ALTER TABLE calls DETACH PARTITION calls_1; COMMIT));
+	migrate(q(UPDATE calls_1 SET pin = 'private too'));
 	last_is('cards', { id => 1, a => '*', b => '*' }, 'renamed columns');
 	last_is($_, { id => 1, pin => '*' }, "$_ has had another name") foreach qw(new.keys calls_1);
 	kinds_are('cards',   'kept_hidden');
@@ -339,7 +340,7 @@ subtest 'a second call lacks a rule' => sub {
 	in_both(rules('.*\.token' => 'hash'));
 	wait_until { kinds_of($node, "ruled_$_", 'sessions', $_) eq '' } 'auto_repair' foreach @databases;
 	last_is('sessions', { token => $hash }, '... and is repaired when the key has a rule again');
-	in_both(q(SELECT kafka.alter_pipeline(%p, '{"auto_repair": null}')));
+	in_both(q(SELECT kafka.alter_pipeline(%p, '{"auto_repair": "off"}')));
 	drop('sessions');
 };
 

@@ -66,7 +66,7 @@ CREATE TABLE plain (id int PRIMARY KEY, email text, name text);
 CREATE TABLE users (LIKE plain INCLUDING ALL);
 CREATE PUBLICATION chosen FOR TABLE users;
 SQL
-create_pipeline($node, 'kept', tables => ['plain'], options => { envelope => 'plain', snapshot => 'initial' });
+create_pipeline($node, 'kept', tables => ['plain'], options => { envelope => 'plain', follow => 'table' });
 
 subtest 'a name is given twice' => sub {
 	my $call = q(CALL kafka.create_pipeline('twice', 'kafka', %s, options => '%s'));

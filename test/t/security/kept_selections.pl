@@ -253,7 +253,7 @@ subtest 'hidden columns were renamed before a swap' => sub {
 	my $swap = 'CREATE TABLE copy (LIKE named INCLUDING ALL); %s; DROP TABLE named; ALTER TABLE copy RENAME TO named';
 
 	query($node, 'CREATE TABLE named (LIKE shape INCLUDING ALL)');
-	create_pipeline($node, 'selecting_named', tables => ['named']);
+	create_pipeline($node, 'selecting_named', tables => ['named'], options => { follow => 'table' });
 	query($node, <<'SQL');
 SELECT kafka.set_table('selecting_named', 'named', '{"columns": {"except": ["pin"]}, "mask": {"name": "omit"}}');
 ALTER TABLE named RENAME pin TO code;

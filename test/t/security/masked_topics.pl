@@ -5,6 +5,9 @@ use warnings;
 use Test::More;
 use TransactionalKafka;
 
+# A table that follows a name would get the masks.
+use_options(follow => 'table');
+
 my $node = new_node('main');
 my $omit = '{"mask": {"email": "omit"}}';
 my $columns = '(id int PRIMARY KEY, email text)';

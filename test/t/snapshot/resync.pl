@@ -120,41 +120,6 @@ is_deeply([ events('re_none.public.a', 5) ], [ 'c 4', 'r 1', 'r 2', 'r 3', 'r 4'
 fails_with($node, q(SELECT kafka.resync('re_none', 'b')), qr/table public.b is not part of pipeline "re_none"/, 'resync() of another table is refused');
 
 #
-# ALTER TABLE gives all rows new values without a change that could be sent
-#
-query($node, 'CREATE TABLE rewritten (id int PRIMARY KEY, t text); CREATE TABLE other (LIKE rewritten INCLUDING ALL); INSERT INTO rewritten VALUES (1, 1), (2, 2)');
-
-# Without an initial snapshot, so that each copy is one that a rewrite has caused.
-create_pipeline($node, 're_rewritten', tables => ['rewritten'],
-	options => { snapshot => 'none', topic_partitions => 1, resync_after_rewrite => JSON::PP::true });
-query($node, 'ALTER TABLE other ALTER t TYPE int USING t::int');
-query($node, 'VACUUM FULL rewritten');
-query($node, 'INSERT INTO rewritten VALUES (3, 3)');
-is_deeply([ events('re_rewritten.public.rewritten', 1) ], ['c 3'], 'another table and VACUUM FULL are no reason for a copy');
-query($node, 'CREATE ROLE rewriter; ALTER TABLE rewritten OWNER TO rewriter; GRANT CREATE ON SCHEMA public TO rewriter');
-query($node, 'SET ROLE rewriter; ALTER TABLE rewritten ALTER t TYPE int USING t::int + 10');
-settle($node, 're_rewritten');
-is_deeply([ map { value($_)->{after}->{t} } consume_until('re_rewritten.public.rewritten', 4) ], [ 3, 11, 12, 13 ],
-	'with the option resync_after_rewrite a table is copied after ALTER TABLE has rewritten it, whoever did that');
-
-query($node, 'ALTER TABLE rewritten ADD u int DEFAULT 5');
-is_deeply([ map { value($_)->{after}->{u} // '-' } consume_until('re_rewritten.public.rewritten', 7) ], [ qw(- - - -), 5, 5, 5 ],
-	'… and after it has added a column with a default');
-query($node, 'ALTER TABLE rewritten ADD IF NOT EXISTS u int DEFAULT 5');
-
-settle($node, 're_rewritten');
-query($node, $_) foreach q(CALL kafka.pause('re_rewritten')), 'ALTER TABLE rewritten ADD w int DEFAULT 6';
-my (undef, undef, $withdrawn) = $node->psql('postgres', q(SELECT kafka.cancel_snapshot('re_rewritten')));
-like($withdrawn, qr/leaves out the existing rows of table public\.rewritten/, '… unless cancel_snapshot() says that it leaves them out');
-query($node, q(CALL kafka.resume('re_rewritten')));
-
-query($node, q(CREATE TABLE events (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text); INSERT INTO events VALUES (1, 're', 1, 'x', 'p')));
-create_pipeline($node, 're_events', tables => [ 'events', 'other' ],
-	options => { snapshot => 'initial', topic_partitions => 1, resync_after_rewrite => JSON::PP::true, tables => { events => { route => 'outbox' } } });
-is(query($node, q(BEGIN; ALTER TABLE events ALTER id TYPE bigint; ALTER TABLE other ALTER id TYPE bigint; SELECT "table"::regclass FROM kafka.copy_request; COMMIT)),
-	'other', 'an outbox is not copied again, because its events would come twice');
-
-#
 # A copy can be paused and cancelled; DDL that rewrites the table lets it begin again
 #
 query($node, 'CREATE TABLE big (id int PRIMARY KEY, t text) WITH (fillfactor = 10); INSERT INTO big SELECT i, 1 FROM generate_series(1, 2000) i');

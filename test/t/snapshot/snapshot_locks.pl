@@ -180,10 +180,10 @@ if (is_check_all())
 }
 
 #
-# A migration that goes on for long holds up no other one, though both ask for copies
+# A migration that goes on for long holds up no other one, though both need repairs
 #
 query($node, 'CREATE TABLE long_a (id int PRIMARY KEY, v int); CREATE TABLE long_b (LIKE long_a INCLUDING ALL); INSERT INTO long_a VALUES (1, 1); INSERT INTO long_b VALUES (1, 1)');
-create_pipeline($node, 'locks_migrations', tables => [ 'long_a', 'long_b' ], options => { %no_initial, topic_partitions => 1, resync_after_rewrite => JSON::PP::true });
+create_pipeline($node, 'locks_migrations', tables => [ 'long_a', 'long_b' ], options => { %no_initial, topic_partitions => 1, auto_repair => 'all', resend_history => JSON::PP::true });
 $session = $node->background_psql('postgres', on_error_stop => 1);
 $session->query_safe('BEGIN; ALTER TABLE long_a ALTER v TYPE text');
 query($node, q(SET lock_timeout = '180s'; ALTER TABLE long_b ALTER v TYPE text USING v + 1));

@@ -8,6 +8,9 @@ use Swaps qw(kinds_of);
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 
 sub marker { return "SELECT pg_logical_emit_message(true, '::timescaledb-$_[0]', '');"; }

@@ -7,6 +7,9 @@ use Swaps qw(warnings_of kinds_of becomes tables_of);
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 my $columns = '(id int PRIMARY KEY, email text)';
 $node->append_conf('postgresql.conf', 'client_min_messages = warning');
@@ -58,11 +61,11 @@ create_server($node, database => $_) foreach qw(postgres everything named);
 #
 query($node, join '', map { "CREATE SCHEMA $_;" } @schemas);
 create_tables('postgres', @tables);
-create_pipeline($node, 'swap_plain', tables => \@tables);
+create_pipeline($node, 'swap_plain', tables => \@tables, options => { follow => 'table' });
 create_pipeline(
 	$node, 'swap_own',
 	tables  => \@tables,
-	options => { follow => 'name', tables => { map { $_ => { mask => $hidden, topic => "swap_own.$_" } } @tables } });
+	options => { tables => { map { $_ => { mask => $hidden, topic => "swap_own.$_" } } @tables } });
 
 foreach my $schema (@schemas)
 {
@@ -86,7 +89,7 @@ has_no_secret($_,
 
 query($node, q(SELECT kafka.add_table('swap_plain', 'drop_rename.t')));
 is(kinds_of($node, 'swap_plain', 'drop_rename.t'), 'replaced', 'after add_table() only the keys are in doubt');
-query($node, q(SELECT kafka.alter_pipeline('swap_plain', '{"follow": "name"}')));
+query($node, q(SELECT kafka.alter_pipeline('swap_plain', '{"follow": null}')));
 is(tables_of($node, 'swap_plain'), join(' ', sort @tables), 'the option also takes in the tables that wait');
 becomes('swap_plain.renames.t', 'email=secret,id=1 email=secret,id=2 email=secret,id=3', '... and they are copied',
 	'email=secret,id=1');
@@ -165,7 +168,7 @@ GRANT USAGE ON FOREIGN SERVER kafka TO keeper;
 GRANT CREATE ON SCHEMA public TO keeper, stranger;
 SET ROLE keeper;
 CREATE TABLE kept $columns;
-CALL kafka.create_pipeline('swap_kept', 'kafka', '{kept}', options => '{"follow": "name"}');
+CALL kafka.create_pipeline('swap_kept', 'kafka', '{kept}');
 DROP TABLE kept;
 SQL
 like(warnings_of($node, "SET ROLE stranger; CREATE TABLE kept $columns; INSERT INTO kept VALUES (1, 'a')"),
@@ -184,13 +187,13 @@ my @all = grep { !/^create_as/ } @schemas;
 query($node, join('', map { "CREATE SCHEMA $_;" } @all) . 'CREATE PUBLICATION everything FOR ALL TABLES',
 	database => 'everything');
 create_tables('everything', 'copied', map { "$_.t" } @all);
-create_pipeline($node, 'swap_bare', database => 'everything', publication => 'everything', options => { include => 'renames.t' });
+create_pipeline($node, 'swap_bare', database => 'everything', publication => 'everything',
+	options => { include => 'renames.t', follow => 'table' });
 create_pipeline(
 	$node, 'swap_all',
 	database    => 'everything',
 	publication => 'everything',
 	options     => {
-		follow => 'name',
 		tables => { copied => { mask => $hidden }, map { ("$_.t" => { mask => $hidden, topic => "swap_all.given.$_" }) } @all }
 	});
 query($node, q(CALL kafka.pause('swap_all')), database => 'everything');
@@ -226,7 +229,7 @@ create_pipeline(
 	$node, 'swap_named',
 	database    => 'named',
 	publication => 'named',
-	options     => { follow => 'name', tables => { t => { mask => $hidden, topic => 'swap_named.given' } } });
+	options     => { tables => { t => { mask => $hidden, topic => 'swap_named.given' } } });
 like(warnings_of($node, $ways{drop_rename} =~ s/\bS\b/public/gr, 'named'), qr/but is not sent/, 'the new table is not published');
 is(query($node, q(SELECT hint FROM kafka.warnings WHERE kind = 'not_sent'), database => 'named'),
 	'Use ALTER PUBLICATION named ADD TABLE public.t.', '... and the hint says how');

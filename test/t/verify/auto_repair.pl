@@ -37,7 +37,7 @@ INSERT INTO parts VALUES (1), (2);
 CREATE SCHEMA aside;
 SQL
 create_pipeline($node, 'auto', options => {
-	include => 'public[.].*', follow => 'name', auto_repair => 'rows', topic_partitions => 1,
+	include => 'public[.].*', auto_repair => 'rows', resend_history => \1, topic_partitions => 1,
 	tables => { masked => { mask => { v => 'omit' } } } });
 
 #

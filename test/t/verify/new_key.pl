@@ -10,6 +10,9 @@ use TransactionalKafka;
 use Verify qw(plant verify repair warning_kinds);
 use Watermarks;
 
+# The test makes its repairs by hand.
+use_options(auto_repair => 'off');
+
 my $registry = SchemaRegistry->new;
 my $node = new_node('main', "client_min_messages = error\n");
 create_server($node, options => { 'schema.registry.url' => $registry->url });

@@ -10,6 +10,9 @@ use Kcat qw(kcat_write);
 use Test::More;
 use TransactionalKafka;
 
+# The test makes its repairs by hand.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 create_server($node);
 

@@ -72,6 +72,11 @@ is(verification($node, 'repairer', 't'), 'equal: 2 matching, 2 repaired', 'the t
 #
 # Restarts, and background worker slots. The launcher and the worker take two.
 #
+restart_with_slots(2);
+query($node, 'ALTER TABLE other ADD note text');
+all_sent($node, 'repairer');
+is(pipeline_field($node, 'repairer', 'reason'), '', 'a pipeline without warnings asks for no second slot');
+restart_with_slots(10);
 set_failpoint($node, 'verify-table-locked:wait');
 hold_repair_after('ALTER TABLE t ALTER n TYPE text');
 restart_with_slots(2);

@@ -1,4 +1,4 @@
-# "resend_history": false with large tables, TOASTed values, and the ways to detach a partition.
+# The default "resend_history": false, with large tables, TOASTed values, and the ways to detach a partition.
 # managed/relayed_history.pl has the migrations.
 use strict;
 use warnings;
@@ -32,7 +32,7 @@ sub await_result
 }
 
 create_pipeline($node, 'spared', tables => [qw(large toasted planted)],
-	options => { auto_repair => 'rows', resend_history => \0, topic_partitions => 1 });
+	options => { auto_repair => 'rows', topic_partitions => 1 });
 KafkaRequest::empty_partition(broker(), "spared.public.$_") == 0 or die "$_ keeps records" foreach qw(large toasted);
 query($node, 'UPDATE large SET id = id WHERE id <= 2; UPDATE toasted SET n = 1 WHERE id = 1');
 plant('spared.public.planted', { key => '{"id":1}' });
@@ -52,7 +52,7 @@ CREATE TABLE @_2 PARTITION OF @ DEFAULT;
 INSERT INTO @ SELECT generate_series(1, 5);
 SQL
 create_pipeline($node, 'spared_aged', tables => [qw(aged verified)],
-	options => { auto_repair => 'all', resend_history => \0, topic_partitions => 1 });
+	options => { topic_partitions => 1 });
 foreach my $table (qw(aged verified))
 {
 	KafkaRequest::empty_partition(broker(), "spared_aged.public.$table") == 0 or die "$table keeps records";
@@ -68,7 +68,7 @@ query($node, q(CALL kafka.drop_pipeline('spared_aged')));
 # After a new key the repair sends all rows, and the warning stays only for the stale keys.
 query($node, 'CREATE TABLE rekeyed (id int PRIMARY KEY, n int); INSERT INTO rekeyed SELECT generate_series(1, 3), 0');
 create_pipeline($node, 'spared_rekeyed', tables => ['rekeyed'],
-	options => { auto_repair => 'rows', resend_history => \0, topic_partitions => 1 });
+	options => { auto_repair => 'rows', topic_partitions => 1 });
 query($node, 'ALTER TABLE rekeyed DROP CONSTRAINT rekeyed_pkey, ADD PRIMARY KEY (id, n)');
 my $only_keys = qr/\Arekeyed key_changed: stale keys stay, .* is "rows"\z/;
 warnings_become($node, $only_keys, 'the warning of a new key outlasts its repair');
@@ -88,7 +88,7 @@ CREATE TABLE frail_2 PARTITION OF frail DEFAULT;
 INSERT INTO frail SELECT generate_series(1, 3), 0;
 SQL
 create_pipeline($node, 'spared_frail', tables => ['frail'],
-	options => { auto_repair => 'rows', resend_history => \0, topic_partitions => 1 });
+	options => { auto_repair => 'rows', topic_partitions => 1 });
 query($node, 'ALTER TABLE frail_2 SET UNLOGGED; DELETE FROM frail WHERE id = 3');
 warnings_become($node, qr/^frail unlogged: .*[^.\n]$/m, 'the repair gives up while a partition is unlogged');
 query($node, $_) foreach 'UPDATE frail SET n = 1 WHERE id = 2; INSERT INTO frail VALUES (3, 0)',
@@ -106,7 +106,7 @@ CREATE TABLE pruned_1 PARTITION OF pruned FOR VALUES FROM (1) TO (3);
 CREATE TABLE pruned_2 PARTITION OF pruned DEFAULT;
 INSERT INTO pruned SELECT generate_series(1, 5), repeat('x', 5000);
 SQL
-create_pipeline($node, 'spared_pruned', tables => ['pruned'], options => { auto_repair => 'all', resend_history => \0,
+create_pipeline($node, 'spared_pruned', tables => ['pruned'], options => {
 	topic_partitions => 1, tables => { pruned => { auto_delete => ['partition_removed'] } } });
 KafkaRequest::empty_partition(broker(), 'spared_pruned.public.pruned') == 0 or die 'pruned keeps records';
 query($node, $_) foreach 'UPDATE pruned SET id = id WHERE id IN (1, 3)', 'DROP TABLE pruned_1';
@@ -119,7 +119,7 @@ if ($node->pg_version >= 15)
 {
 	query($node, "CREATE TABLE filtered (id int PRIMARY KEY, v text); INSERT INTO filtered VALUES (1, 'a')");
 	create_pipeline($node, 'spared_filtered', tables => ['filtered'], options => { auto_repair => 'rows',
-		resend_history => \0, snapshot => 'none', tables => { filtered => { where => 'id > 0' } } });
+		snapshot => 'none', tables => { filtered => { where => 'id > 0' } } });
 	query($node, "INSERT INTO filtered VALUES (2, 'a'); ALTER TABLE filtered ALTER v TYPE text USING upper(v)");
 	warnings_become($node, qr/^filtered rewritten: 1 rows were not sent, .* resend_history is false\z/,
 		'the warning of a rewrite stays if spared rows may have come to pass a filter');
@@ -146,11 +146,12 @@ SQL
 
 sub run { return query($node, $_[0], database => 'parts'); }
 
-my @pipelines = qw(detached_own detached_users detached_default);
-my %spares = (resend_history => \0, topic_partitions => 1);
+my @pipelines = qw(detached_own detached_users detached_resending);
+my %spares = (topic_partitions => 1);
 create_pipeline($node, 'detached_own', database => 'parts', options => { %spares, include => 'public[.].*' });
 create_pipeline($node, 'detached_users', database => 'parts', publication => 'everything', options => \%spares);
-create_pipeline($node, 'detached_default', database => 'parts', options => { include => 'public[.].*' });
+create_pipeline($node, 'detached_resending', database => 'parts',
+	options => { include => 'public[.].*', resend_history => \1 });
 
 run('ALTER TABLE root DETACH PARTITION plain; INSERT INTO plain VALUES (11)');
 run('ALTER TABLE root DETACH PARTITION deep');
@@ -194,7 +195,7 @@ foreach my $pipeline (qw(detached_own detached_users))
 	is(list_ids("$pipeline.public.other"), 'r5', "$pipeline sends a partition that is attached to another table");
 }
 is(list_ids('detached_own.public.young'), '', 'a partition gets no snapshot if it came and went during a pause');
-is(list_ids('detached_default.public.deep'), 'r2', 'by default a detached partition gets a snapshot');
+is(list_ids('detached_resending.public.deep'), 'r2', 'with resend_history a detached partition gets a snapshot');
 
 # The topic of that partition lacks a row, although no record has expired.
 run(q(SELECT kafka.alter_pipeline('detached_own', '{"auto_repair": "rows"}'); ALTER TABLE plain ADD n int DEFAULT 1));

@@ -6,6 +6,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(verify repair summary verification warning_kinds);
 
+# The test makes its repairs by hand.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main', "client_min_messages = error\n");
 create_server($node);
 query($node, <<'SQL');

@@ -9,6 +9,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(plant verify repair verification);
 
+# The test makes its repairs by hand.
+use_options(auto_repair => 'off');
+
 my $registry = SchemaRegistry->new;
 my $node = new_node('main', "max_worker_processes = 24\nmax_replication_slots = 16\n");
 create_server($node, options => { 'schema.registry.url' => $registry->url });

@@ -8,6 +8,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(plant verify repair verification warning_kinds);
 
+# The test makes its repairs by hand.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main', "client_min_messages = error\n");
 my $selects = query($node, 'SHOW server_version_num') >= 150000;
 create_server($node);

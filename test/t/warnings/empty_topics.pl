@@ -7,6 +7,9 @@ use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node   = new_node('main');
 my @tables = qw(deleted emptied remade kept joins_early joins_late returns);
 my $kinds  = q(SELECT string_agg("table" || ' ' || kind, ', ' ORDER BY "table"::text) FROM kafka.warnings);

@@ -6,6 +6,9 @@ use Swaps qw(kinds_of);
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 my $attach = 'ALTER TABLE @root ATTACH PARTITION @ DEFAULT';
 my $detach = 'ALTER TABLE @root DETACH PARTITION @';
@@ -126,7 +129,7 @@ CREATE TABLE elsewhere (id int PRIMARY KEY) PARTITION BY LIST (id);
 CREATE PUBLICATION listed FOR TABLE months, month_1, month_2 WITH (publish_via_partition_root);
 SQL
 create_pipeline($node, 'gone_listed', publication => 'listed');
-create_pipeline($node, 'gone_named', tables => [qw(months month_1 month_2)]);
+create_pipeline($node, 'gone_named', tables => [qw(months month_1 month_2)], options => { follow => 'table' });
 query($node, <<'SQL');
 DROP TABLE month_1, month_2;
 CREATE TABLE month_1 (id int PRIMARY KEY);
@@ -143,7 +146,7 @@ foreach my $pipeline (qw(gone_listed gone_named))
 # The paused pipeline hasn't written these topics yet, so only the vacated names tell whether they will have keys.
 query($node, 'CREATE TABLE filled (id int PRIMARY KEY); CREATE TABLE blank (id int PRIMARY KEY);
 	CREATE PUBLICATION swapped FOR TABLE filled, blank');
-create_pipeline($node, 'gone_late', publication => 'swapped', options => { follow => 'name' });
+create_pipeline($node, 'gone_late', publication => 'swapped');
 query($node, q(CALL kafka.pause('gone_late'); INSERT INTO filled VALUES (1)));
 query($node, "DROP TABLE $_; CREATE TABLE $_ (id int PRIMARY KEY); ALTER PUBLICATION swapped ADD TABLE $_")
   foreach qw(filled blank);

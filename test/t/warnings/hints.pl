@@ -17,6 +17,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(plant);
 
+# The warnings must stay until the test has read them, and a swap must give one.
+use_options(auto_repair => 'off', follow => 'table');
+
 my $top = dirname(__FILE__) . '/../../..';
 my $node = new_node('main', "client_min_messages = error\nwal_retrieve_retry_interval = 500ms\n");
 my @policies = qw(compact delete);

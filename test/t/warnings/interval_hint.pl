@@ -6,6 +6,9 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 my $registry = SchemaRegistry->new(compatibility => 'BACKWARD');
 create_server($node, options => { 'schema.registry.url' => $registry->url });

@@ -8,6 +8,9 @@ use Swaps qw(warnings_of);
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 my @names = qw(t wide sent heirs);
 

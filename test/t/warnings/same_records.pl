@@ -10,6 +10,9 @@ use RecordBytes qw(read_bytes show_json);
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 # A registry that takes every schema, also one that can't follow its predecessor
 my $registry = HttpServer->new(sub {
 	my ($request, undef, $body) = @_;

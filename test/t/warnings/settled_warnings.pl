@@ -6,6 +6,9 @@ use Test::More;
 use Swaps qw(applied kinds_of);
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 
 create_server($node);

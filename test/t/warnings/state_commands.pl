@@ -6,6 +6,9 @@ use Hints qw(follow_state_hint);
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 
 create_server($node);

@@ -5,6 +5,9 @@ use warnings;
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 
 create_server($node);
