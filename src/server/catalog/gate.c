@@ -57,7 +57,7 @@ hash_row_versions(const char *table)
 uint64
 tk_definitions_version(void)
 {
-	uint64		version = hash_row_versions("pipeline");
+	uint64		version = tk_runs_own_script() ? 0 : hash_row_versions("pipeline");
 
 	return version != 0 && OidIsValid(tk_catalog_oid()) ? version : 0;
 }

@@ -7,6 +7,9 @@
  * looked up for each statement of the client.  Name and owner are checked each time.  A table's owner can add triggers,
  * which run with the rights of the role that writes to the table.  So the
  * owner must be a superuser as well.
+ *
+ * This file also has the only check of the catalog's version.  A session keeps proofs only for the library's version, so
+ * having one answers that question too.
  */
 #include "postgres.h"
 
@@ -23,6 +26,7 @@
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
+#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -32,6 +36,7 @@
 
 #include "server/catalog/members.h"
 #include "server/invalidation.h"
+#include "server/version.h"
 
 /* ----------------------------------------------------------------
  * The proof
@@ -52,6 +57,59 @@ tk_is_member(Oid class, Oid object)
 	return OidIsValid(extension) && getExtensionOfObject(class, object) == extension;
 }
 
+/* Returns the extension's row in pg_extension, or NULL.  That catalog has no cache before PostgreSQL 18. */
+static HeapTuple
+read_extension(Datum *version)
+{
+	Relation	rel = table_open(ExtensionRelationId, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	bool		isnull;
+
+	ScanKeyInit(&key, Anum_pg_extension_extname, BTEqualStrategyNumber, F_NAMEEQ,
+				CStringGetDatum("transactional_kafka"));
+	scan = systable_beginscan(rel, ExtensionNameIndexId, true, NULL, 1, &key);
+	tuple = heap_copytuple(systable_getnext(scan));
+	if (tuple != NULL)
+		*version = heap_getattr(tuple, Anum_pg_extension_extversion, RelationGetDescr(rel), &isnull);
+	systable_endscan(scan);
+	table_close(rel, AccessShareLock);
+	return tuple;
+}
+
+Oid
+tk_extension_owner(void)
+{
+	Datum		version;
+	HeapTuple	tuple = read_extension(&version);
+
+	return tuple != NULL ? ((Form_pg_extension) GETSTRUCT(tuple))->extowner : InvalidOid;
+}
+
+bool
+tk_runs_own_script(void)
+{
+	return creating_extension && CurrentExtensionObject == tk_extension_oid();
+}
+
+const char *
+tk_find_other_version(void)
+{
+	Datum		value;
+	HeapTuple	tuple = read_extension(&value);
+	char	   *version;
+
+	if (tuple == NULL)
+		return NULL;
+	version = TextDatumGetCString(value);
+	heap_freetuple(tuple);
+	if (strcmp(version, TK_VERSION) != 0)
+		return version;
+	pfree(version);
+	return NULL;
+}
+
 static Oid
 find_table(const char *name)
 {
@@ -60,7 +118,7 @@ find_table(const char *name)
 	return OidIsValid(schema) ? get_relname_relid(name, schema) : InvalidOid;
 }
 
-static Oid	proved[32];
+static Oid	proved[64];
 static int	nproved = 0;
 static bool keeps_proofs = false;
 
@@ -89,14 +147,38 @@ tk_note_membership_change(const Node *stmt)
 		CacheInvalidateRelcacheAll();
 }
 
-static bool
-is_member_table(Oid relid)
+static void
+expire_proofs(void)
 {
 	static TimestampTz proved_at = 0;
 
 	if (!keeps_proofs && proved_at != GetCurrentStatementStartTimestamp())
 		nproved = 0;
 	proved_at = GetCurrentStatementStartTimestamp();
+}
+
+bool
+tk_is_catalog_outdated(void)
+{
+	expire_proofs();
+	return nproved == 0 && !HistoricSnapshotActive() && tk_find_other_version() != NULL && !tk_runs_own_script();
+}
+
+void
+tk_report_outdated_catalog(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("the extension transactional_kafka is not updated yet"),
+			 errdetail("Its catalog has version %s, and its library has version " TK_VERSION ".",
+					   tk_find_other_version()),
+			 errhint(TK_UPDATE_HINT)));
+}
+
+static bool
+is_member_table(Oid relid)
+{
+	expire_proofs();
 	for (int i = 0; i < nproved; i++)
 	{
 		if (proved[i] == relid)
@@ -106,7 +188,8 @@ is_member_table(Oid relid)
 		return false;
 
 	/* Decoding sees the catalog of the past, which proves nothing about today. */
-	if (nproved < (int) lengthof(proved) && !HistoricSnapshotActive())
+	if (nproved < (int) lengthof(proved) && !HistoricSnapshotActive() && !tk_runs_own_script() &&
+		!tk_is_catalog_outdated())
 		proved[nproved++] = relid;
 	return true;
 }
@@ -132,7 +215,7 @@ problem_of_table(Oid relid)
 }
 
 Oid
-tk_own_table(const char *name)
+tk_lasting_table(const char *name)
 {
 	Oid			relid = find_table(name);
 
@@ -140,7 +223,7 @@ tk_own_table(const char *name)
 }
 
 Oid
-tk_require_own_table(const char *name)
+tk_require_lasting_table(const char *name)
 {
 	Oid			relid = find_table(name);
 	const char *problem = problem_of_table(relid);
@@ -152,6 +235,22 @@ tk_require_own_table(const char *name)
 				 errdetail("%s", problem),
 				 errhint("The extension's schema must be named kafka, and its tables must be members of the extension and belong to a superuser.")));
 	return relid;
+}
+
+Oid
+tk_own_table(const char *name)
+{
+	Oid			relid = tk_lasting_table(name);
+
+	return OidIsValid(relid) && !tk_is_catalog_outdated() ? relid : InvalidOid;
+}
+
+Oid
+tk_require_own_table(const char *name)
+{
+	if (tk_is_catalog_outdated())
+		tk_report_outdated_catalog();
+	return tk_require_lasting_table(name);
 }
 
 bool
@@ -205,21 +304,35 @@ tk_find_dependent(Oid class, Oid object, bool (*visit) (const ObjectAddress * de
 }
 
 static bool
-add_table(const ObjectAddress * member, char type, void *arg)
+add_relation(const ObjectAddress * member, char type, void *arg)
 {
 	if (type == DEPENDENCY_EXTENSION && member->classId == RelationRelationId &&
-		get_rel_relkind(member->objectId) == RELKIND_RELATION)
+		get_rel_relkind(member->objectId) != RELKIND_SEQUENCE)
 		*(List **) arg = lappend_oid(*(List **) arg, member->objectId);
 	return false;
 }
 
 List *
-tk_list_own_tables(void)
+tk_list_own_relations(void)
 {
 	Oid			extension = tk_extension_oid();
-	List	   *tables = NIL;
+	List	   *relids = NIL;
 
 	if (OidIsValid(extension))
-		(void) tk_find_dependent(ExtensionRelationId, extension, add_table, &tables);
+		(void) tk_find_dependent(ExtensionRelationId, extension, add_relation, &relids);
+	return relids;
+}
+
+List *
+tk_list_own_tables(void)
+{
+	List	   *tables = tk_list_own_relations();
+	ListCell   *lc;
+
+	foreach(lc, tables)
+	{
+		if (get_rel_relkind(lfirst_oid(lc)) != RELKIND_RELATION)
+			tables = foreach_delete_current(tables, lc);
+	}
 	return tables;
 }

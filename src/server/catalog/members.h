@@ -21,16 +21,37 @@ extern Oid	tk_extension_oid(void);
 /* Tells whether an object is a member of this database's extension transactional_kafka. */
 extern bool tk_is_member(Oid class, Oid object);
 
+extern Oid	tk_extension_owner(void);
+
+/* Is one of the extension's own scripts running?  Its tables are then on their way from one version to another. */
+extern bool tk_runs_own_script(void);
+
+/* Returns the extension's version if that is not the library's, and otherwise NULL.  The second function is cheap. */
+extern const char *tk_find_other_version(void);
+extern bool tk_is_catalog_outdated(void);
+
+/* Raises the error for such a catalog. */
+extern void tk_report_outdated_catalog(void);
+
+#define TK_UPDATE_HINT \
+	"As a superuser, run ALTER EXTENSION transactional_kafka UPDATE on the primary. A server that preloads the " \
+	"library does that by itself, and the view kafka.pipelines says why it has not."
+
 /*
- * Returns the OID of the table kafka.<name>, or Invalid unless it is a member
- * of the extension and belongs to a superuser.
+ * Returns the OID of the table kafka.<name>, or Invalid unless it is a member of the extension and belongs to a
+ * superuser, and the extension has the library's version.  So no other code needs to know older catalogs.  Only decoding
+ * does: it gets the table as it was at the time of a change, or Invalid if that version lacked it.
  */
 extern Oid	tk_own_table(const char *name);
 
 /* The same, but raises an error that explains the problem. */
 extern Oid	tk_require_own_table(const char *name);
 
-/* Tells whether a relation is that table.  This is cheap if it isn't. */
+/* The same two for any version, for what must work before an update.  Read only columns that each version has. */
+extern Oid	tk_lasting_table(const char *name);
+extern Oid	tk_require_lasting_table(const char *name);
+
+/* Tells whether a relation is that table, in any version.  This is cheap if it isn't. */
 extern bool tk_is_own_table(Oid relid, const char *name);
 
 /*
@@ -39,8 +60,9 @@ extern bool tk_is_own_table(Oid relid, const char *name);
  */
 extern void tk_check_named_tables(const char *sql);
 
-/* Returns the OIDs of all tables of the extension. */
+/* Return the OIDs of all tables of the extension, and of all its tables and views. */
 extern List *tk_list_own_tables(void);
+extern List *tk_list_own_relations(void);
 
 /*
  * Calls visit() for each object that depends on another one, until visit()

@@ -217,8 +217,7 @@ hide_table(Oid relid)
  * The TOAST tables are marked as well, because the decoder keeps their data
  * until the next row of a table that it doesn't skip.  Rewriting a table
  * clears the mark of its TOAST table, and pg_upgrade clears both marks.  So
- * our hook sets them again during pg_upgrade.  So does each scout, also if the
- * catalog is still that of version 1.0.
+ * our hook sets them again during pg_upgrade.  So does each scout.
  *
  * In version 19, REPACK (CONCURRENTLY) decodes the changes that are made
  * meanwhile, and would lose them for a marked table.  But there a publication
@@ -263,7 +262,7 @@ tk_secure_schema(PG_FUNCTION_ARGS)
 
 	check_schema_rights(schema);
 	check_schema_content(schema);
-	tk_lock_for_update(schema);
+	tk_lock_for_update();
 	if (!first)
 		take_back_default_privileges(before);
 

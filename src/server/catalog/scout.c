@@ -58,7 +58,7 @@ count_warnings(const TkDefinition *d)
 	};
 	Datum		value = Int32GetDatum(d->pipeline_id);
 
-	return OidIsValid(tk_own_table("warning")) ? (uint32) tk_execute(&find, &value, NULL, false) : 0;
+	return (uint32) tk_execute(&find, &value, NULL, false);
 }
 
 /* A dismissal accepts that some changes are missing, but a table with a hidden key sends none at all. */
@@ -81,8 +81,6 @@ list_left_out(const TkDefinition *d)
 	List	   *tables = NIL;
 	ListCell   *lc;
 
-	if (!OidIsValid(tk_own_table("warning")))
-		return NIL;
 	foreach(lc, tk_find_rows("warning", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))))
 	{
 		if (leaves_out_changes(lfirst(lc)))
@@ -124,8 +122,6 @@ publish_verifications(const TkDefinition *d, TkPipelineEntry *entry)
 	};
 	Datum		value = Int32GetDatum(d->pipeline_id);
 
-	if (!OidIsValid(tk_own_table("verification")))
-		return;
 	(void) tk_execute(&sum, &value, NULL, false);
 	tk_publish_verified(entry, DatumGetInt64(tk_result_value(0, 1)), DatumGetTimestampTz(tk_result_value(0, 2)));
 }
@@ -255,7 +251,7 @@ tk_catalog_scout(void)
 static bool
 registry_is_complete(void)
 {
-	Oid			catalog = tk_require_own_table("pipeline");
+	Oid			catalog = tk_require_lasting_table("pipeline");
 	bool		complete = true;
 	AttrNumber	id;
 	AttrNumber	dropping;

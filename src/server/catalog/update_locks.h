@@ -7,10 +7,10 @@
 
 #include "postgres.h"
 
-/*
- * Locks the tables and views that the outstanding update scripts alter.  The
- * caller has proved that all objects in the schema are the extension's.
- */
-extern void tk_lock_for_update(Oid schema);
+/* Locks the extension's tables and views. */
+extern void tk_lock_for_update(void);
+
+/* Has this transaction locked one of them, so that an update would wait for its end? */
+extern bool tk_blocks_update(void);
 
 #endif							/* TK_UPDATE_LOCKS_H */

@@ -59,6 +59,7 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
+#include "server/catalog/outdated.h"
 #include "server/catalog/removal.h"
 #include "server/catalog/scout.h"
 #include "server/failpoint.h"
@@ -863,6 +864,8 @@ tk_scout_main(Datum arg)
 	/* A lock in this database must not delay the scouts for the other databases. */
 	tk_pin_setting("lock_timeout", SCOUT_LOCK_TIMEOUT);
 	tk_connect_process(DatumGetObjectId(arg));
+	if (!tk_update_catalog())
+		proc_exit(0);			/* the launcher repeats this errand */
 	if (!RecoveryInProgress())
 	{
 		tk_transaction_begin();

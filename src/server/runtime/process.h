@@ -11,9 +11,7 @@
 #include "postmaster/bgworker.h"
 
 #include "server/runtime/clock.h"
-
-/* The extension's version, as the records' source.version has it and pg_get_loaded_modules() */
-#define TK_VERSION "2.0"
+#include "server/version.h"
 
 /* Describes a background worker of this library, which connects to a database, runs once, and signals its starter. */
 extern BackgroundWorker tk_describe_process(const char *name, const char *type, const char *function, Datum arg);

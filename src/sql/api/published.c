@@ -21,6 +21,7 @@
 #include "utils/rel.h"
 #include "utils/relcache.h"
 
+#include "server/catalog/members.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/table/column_masks.h"
@@ -236,6 +237,12 @@ list_tables(FunctionCallInfo fcinfo, AddRows add_rows, const char *name)
 Datum
 tk_published(PG_FUNCTION_ARGS)
 {
+	/* The view kafka.pipelines of an older catalog calls this function, and must say why its update fails. */
+	if (tk_is_catalog_outdated())
+	{
+		tk_begin_set(fcinfo);
+		return (Datum) 0;
+	}
 	return list_tables(fcinfo, add_table, NULL);
 }
 

@@ -43,6 +43,7 @@
 #include "sql/auto_join/withheld.h"
 #include "sql/ddl/command.h"
 #include "sql/ddl/ddl_notes.h"
+#include "sql/ddl/unfollowed.h"
 #include "sql/masks/masked.h"
 #include "sql/masks/masked_topics.h"
 #include "sql/masks/moved_masks.h"
@@ -237,7 +238,7 @@ tk_on_drop(PG_FUNCTION_ARGS)
 static bool
 drops_extension(Node *stmt)
 {
-	Oid			catalog = tk_catalog_oid();
+	Oid			catalog = tk_lasting_table("pipeline");
 	FormData_pg_class form;
 	const char *name;
 	ListCell   *lc;
@@ -323,7 +324,8 @@ tk_on_uninstall(PG_FUNCTION_ARGS)
 	if (!drops_extension(((EventTriggerData *) fcinfo->context)->parsetree))
 		PG_RETURN_NULL();
 	check_no_slot_stays();
-	hold_publications();
+	if (OidIsValid(tk_catalog_oid()))
+		hold_publications();
 	PG_RETURN_NULL();
 }
 
@@ -543,8 +545,7 @@ follow_new_names(Node *stmt, bool checks)
 		{
 			if (checks)
 				check_topics(lfirst(lc), lfirst_oid(each));
-			if (OidIsValid(tk_own_table("copy_request")))
-				tk_follow_rename(lfirst(lc), renamed);
+			tk_follow_rename(lfirst(lc), renamed);
 		}
 	}
 }
@@ -590,9 +591,10 @@ tk_on_alter(PG_FUNCTION_ARGS)
 	bool		checks = SessionReplicationRole != SESSION_REPLICATION_ROLE_REPLICA;
 
 	check_event_trigger(fcinfo, "kafka.on_alter()");
+	stmt = ((EventTriggerData *) fcinfo->context)->parsetree;
+	tk_check_unhooked_command(stmt);
 	if (!tk_has_pipelines())
 		PG_RETURN_NULL();
-	stmt = ((EventTriggerData *) fcinfo->context)->parsetree;
 
 	/* If the library isn't preloaded, there is no hook that does this. */
 	if (tk_shared == NULL)

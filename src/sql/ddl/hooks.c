@@ -72,6 +72,7 @@
 #include "sql/ddl/owners.h"
 #include "sql/ddl/republished.h"
 #include "sql/ddl/start_triggers.h"
+#include "sql/ddl/unfollowed.h"
 #include "sql/masks/masked_copies.h"
 #include "sql/masks/masked_topics.h"
 #include "sql/masks/moved_masks.h"
@@ -93,6 +94,9 @@ static ProcessUtility_hook_type previous_utility_hook = NULL;
 
 /* The kind of the innermost command */
 static NodeTag running = T_Invalid;
+
+/* Pipelines can't follow that command, because their catalog is outdated. */
+static bool is_unfollowed = false;
 
 /*
  * A publication, foreign server or user mapping is being dropped, so the workers that use it must load their
@@ -166,6 +170,16 @@ is_permanent_table(Oid relid)
 		 (form.relkind == RELKIND_RELATION || form.relkind == RELKIND_PARTITIONED_TABLE));
 }
 
+/* These tables can only be dropped together with the extension. */
+static void
+note_own_drop(Oid relid)
+{
+	if (tk_is_own_table(relid, "pipeline"))
+		tk_all_definitions_change();
+	if (tk_is_own_table(relid, "relay"))
+		tk_refuse_to_drop_relay();
+}
+
 static void
 note_drop(Oid class, Oid object, int column)
 {
@@ -173,11 +187,6 @@ note_drop(Oid class, Oid object, int column)
 	bool		is_used = class == ForeignServerRelationId || class == PublicationRelationId ||
 	class == UserMappingRelationId;
 
-	/* kafka.pipeline can only be dropped together with the extension. */
-	if (is_table && column == 0 && tk_is_own_table(object, "pipeline"))
-		tk_all_definitions_change();
-	if (is_table && column == 0 && tk_is_own_table(object, "relay"))
-		tk_refuse_to_drop_relay();
 	if ((is_table || is_used || class == PublicationRelRelationId) && tk_list_notes(TK_NOTE_ANY_DROP) == NIL)
 		tk_note(TK_NOTE_ANY_DROP, InvalidOid, InvalidOid, NULL);
 	tk_prepare_drop(class, object, column, running != T_AlterPublicationStmt);
@@ -203,7 +212,13 @@ object_access(ObjectAccessType access, Oid class, Oid object, int column, void *
 	/*
 	 * Take notes even without a pipeline, because the first one may be created before this transaction commits.
 	 */
-	if (!OidIsValid(MyDatabaseId) || !tk_may_have_pipelines())
+	if (!OidIsValid(MyDatabaseId) || !tk_may_have_pipelines() || tk_runs_own_script())
+		return;
+	if (is_unfollowed)
+		tk_check_unfollowed_access(access, class, object, arg);
+	if (access == OAT_DROP && class == RelationRelationId && column == 0)
+		note_own_drop(object);
+	if (tk_is_catalog_outdated())
 		return;
 	tk_watch_object_access(access, class, object, column, arg);
 	tk_note_touched(access, class, object, column);
@@ -235,6 +250,13 @@ static bool
 may_change_tables(PlannedStmt *pstmt)
 {
 	return PlannedStmtRequiresSnapshot(pstmt) && OidIsValid(MyDatabaseId);
+}
+
+/* The extension's own scripts change no table of a pipeline. */
+static bool
+may_concern_pipelines(PlannedStmt *pstmt)
+{
+	return may_change_tables(pstmt) && tk_may_have_pipelines() && !tk_runs_own_script();
 }
 
 /* If the command doesn't lock the tables that the step reads, others may drop them.  The step is then retried. */
@@ -322,12 +344,14 @@ process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree, Proce
 	List	   *unsent = tk_vacate_database(stmt, context == PROCESS_UTILITY_TOPLEVEL);
 	TkStartTriggers triggers = {.then = describe_before,.arg = &command};
 	NodeTag		outer = running;
+	bool		outer_is_unfollowed = is_unfollowed;
+	bool		unfollowed = may_concern_pipelines(pstmt) && tk_cannot_follow(stmt);
 
 	if (tk_skips_refresh(stmt) || (context != PROCESS_UTILITY_TOPLEVEL && tk_keeps_detached(stmt)))
 		return;
 	tk_guard_allowed_topics(stmt);
 	tk_note_utility(stmt);
-	if (may_change_tables(pstmt) && tk_may_have_pipelines())
+	if (may_concern_pipelines(pstmt) && !tk_is_catalog_outdated())
 	{
 		tk_classify(stmt, &command.what);
 		if (IsA(stmt, DropOwnedStmt) && tk_has_pipelines())
@@ -343,6 +367,7 @@ process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree, Proce
 	}
 
 	running = nodeTag(stmt);
+	is_unfollowed = unfollowed;
 	tk_push_start_triggers(&triggers);
 	PG_TRY();
 	{
@@ -353,6 +378,7 @@ process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree, Proce
 	PG_FINALLY();
 	{
 		running = outer;
+		is_unfollowed = outer_is_unfollowed;
 		tk_pop_start_triggers();
 	}
 	PG_END_TRY();
@@ -363,9 +389,12 @@ process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree, Proce
 		tk_request_scout(MyDatabaseId);
 	if (diverted != NULL)
 		tk_store_restored_options();
-	if (may_change_tables(pstmt) && tk_may_have_pipelines())
-	{
+	if (unfollowed)
+		tk_check_unfollowed_command(stmt);
+	if (may_concern_pipelines(pstmt))
 		tk_guard_key_secret(stmt);
+	if (may_concern_pipelines(pstmt) && !tk_is_catalog_outdated())
+	{
 		tk_warn_of_new_publication(stmt);
 		run_step(follow_command, &command);
 	}

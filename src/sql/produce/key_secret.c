@@ -63,7 +63,7 @@ tk_make_key(PG_FUNCTION_ARGS)
 static bytea *
 read_secret(void)
 {
-	Relation	rel = table_open(tk_require_own_table("key_secret"), AccessShareLock);
+	Relation	rel = table_open(tk_require_lasting_table("key_secret"), AccessShareLock);
 	SysScanDesc scan = systable_beginscan(rel, InvalidOid, false, SnapshotSelf, 0, NULL);
 	HeapTuple	tuple = systable_getnext(scan);
 	bytea	   *secret = NULL;
@@ -121,11 +121,8 @@ tk_guard_key_secret(const Node *stmt)
 bytea *
 tk_make_stored_key(void)
 {
-	bytea	   *seed;
+	bytea	   *seed = make_random_bytes(SEED_SIZE);
 
-	if (!OidIsValid(tk_own_table("key_secret")))
-		return make_random_bytes(TK_KEY_SIZE);
-	seed = make_random_bytes(SEED_SIZE);
 	VARDATA(seed)[SEED_SIZE - 1] = SEED_FORMAT;
 	return seed;
 }

@@ -293,7 +293,7 @@ tk_load_signing_key(Oid catalog, uint32 id)
 	if (session_key.id != 0 && session_key.id == id && session_key_catalog == catalog)
 		return id;
 	session_key.id = 0;
-	rel = table_open(tk_require_own_table("produce_key"), AccessShareLock);
+	rel = table_open(tk_require_lasting_table("produce_key"), AccessShareLock);
 
 	/*
 	 * Read the currently committed keys and not those of the caller's snapshot.  So they don't count as read by a

@@ -30,6 +30,7 @@
 #include "records/envelope/encode_row.h"
 #include "records/route.h"
 #include "server/catalog/members.h"
+#include "server/catalog/outdated.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/warning_messages.h"
 #include "server/locks.h"
@@ -60,6 +61,7 @@ tk_check_server_ready(const char *what)
 {
 	PreventCommandDuringRecovery(what);
 	tk_require_preloaded();
+	tk_require_current_catalog();
 }
 
 void

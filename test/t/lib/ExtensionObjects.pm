@@ -1,14 +1,18 @@
-# Compares the extension's objects in a database with those of a new installation.
+# The extension's scripts, and the comparison of its objects in a database with those of a new installation
 package ExtensionObjects;
 
 use strict;
 use warnings;
 
 use Exporter qw(import);
+use File::Basename qw(dirname);
+use IPC::Run ();
+use PostgreSQL::Test::Utils qw(append_to_file slurp_file system_or_bail);
 use Test::More ();
-use TransactionalKafka qw(query);
+use TransactionalKafka qw(new_node query);
 
-our @EXPORT = qw(extension_version has_objects_of_new_installation);
+our @EXPORT = qw(extension_version has_objects_of_new_installation library_version new_node_with_scripts
+  read_script);
 
 my $members = <<'SQL';
 WITH member AS MATERIALIZED (
@@ -41,7 +45,7 @@ UNION ALL SELECT format('trigger %s: %s, enabled %s', r.identity, regexp_replace
 UNION ALL SELECT format('policy %s %s: %s %s to %s, using %s, check %s', r.identity, polname, polcmd, polpermissive, polroles::regrole[],
 	pg_get_expr(polqual, polrelid), pg_get_expr(polwithcheck, polrelid)) FROM relation r JOIN pg_policy ON polrelid = r.oid
 UNION ALL SELECT format('rule %s: %s', r.identity, pg_get_ruledef(w.oid)) FROM relation r JOIN pg_rewrite w ON ev_class = r.oid
-UNION ALL SELECT format('%s %s: %s, privileges %s', type, identity, pg_get_functiondef(p.oid), (SELECT array_agg(a::text ORDER BY a::text) FROM unnest(proacl) a))
+UNION ALL SELECT format('%s %s: %s, privileges %s', type, identity, pg_get_functiondef(p.oid), (SELECT array_agg(a::text ORDER BY a::text) FROM unnest(coalesce(proacl, acldefault('f', proowner))) a))
 	FROM member m JOIN pg_proc p ON m.classid = 'pg_proc'::regclass AND p.oid = m.objid
 UNION ALL SELECT format('type %s: %s', identity, to_jsonb(t) - '{oid,typnamespace,typowner,typrelid,typarray,typelem}'::text[])
 	FROM member m JOIN pg_type t ON m.classid = 'pg_type'::regclass AND t.oid = m.objid
@@ -56,6 +60,32 @@ UNION ALL SELECT format('extension: %s, dumps %s', extversion,
 	FROM pg_extension WHERE extname = 'transactional_kafka'
 ORDER BY 1
 SQL
+
+my ($scripts) = map { dirname($_) } split /\n/, qx(find '$ENV{TK_STAGE}' -name transactional_kafka.control);
+
+sub library_version
+{
+	my ($version) = slurp_file("$scripts/transactional_kafka.control") =~ /^default_version = '(.*)'/m;
+
+	return $version;
+}
+
+sub read_script { my ($versions) = @_; return slurp_file("$scripts/transactional_kafka--$versions.sql"); }
+
+# Starts a server with an installation of its own, which has these further scripts, each as versions and text.
+sub new_node_with_scripts
+{
+	my ($name, %texts) = @_;
+	my $stage = "$PostgreSQL::Test::Utils::tmp_check/stage_$name.$$";
+	my $folder = $scripts =~ s/^\Q$ENV{TK_STAGE}\E/$stage/r;
+
+	system_or_bail('cp', '-r', $ENV{TK_STAGE}, $stage);
+	append_to_file("$folder/transactional_kafka--$_.sql", $texts{$_}) foreach keys %texts;
+	IPC::Run::run([ dirname(__FILE__) . '/../../setup/stage_conf', $stage ], '>', "$stage.conf")
+	  or die "stage_conf has failed\n";
+	local $ENV{TK_STAGE} = $stage;
+	return new_node($name);
+}
 
 sub extension_version
 {

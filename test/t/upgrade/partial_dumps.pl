@@ -51,9 +51,7 @@ sub refuses_without_options
 	return;
 }
 
-# The definitions are written by the catalog of version 1.1, whose dumps are like those of 1.0.
 query($node, 'CREATE DATABASE shop');
-query($node, q(CREATE EXTENSION transactional_kafka VERSION '1.1'), database => 'shop');
 create_server($node, database => 'shop');
 query($node, <<'SQL', database => 'shop');
 CREATE TABLE users (id int PRIMARY KEY, email text);
@@ -71,11 +69,7 @@ create_pipeline($node, 'partial_own', tables => [ 'users', '"Audit log"' ], data
 query($node, q(CALL kafka.pause('partial_chosen'); CALL kafka.pause('partial_own')), database => 'shop');
 my $others = join "\n", grep { !/Audit/ } split /\n/, query($node, $options, database => 'shop');
 
-is(copy_shop('from_old', '-T', '"Audit log"'), '', 'a dump of version 1.1 that excludes a table can be restored');
-is(query($node, $options, database => 'from_old'), $others, '... with the options of all other tables');
-
-query($node, 'ALTER EXTENSION transactional_kafka UPDATE', database => 'shop');
-is(copy_shop('smaller', '-T', '"Audit log"'), '', 'so can a dump of this version');
+is(copy_shop('smaller', '-T', '"Audit log"'), '', 'a dump that excludes a table can be restored');
 is(query($node, $options, database => 'smaller'), $others, '... with the options of all other tables');
 foreach my $pipeline ('partial_chosen', 'partial_own')
 {
