@@ -413,3 +413,22 @@ tk_read_by_oid(Oid catalog, Oid index, Snapshot snapshot, AttrNumber column, Oid
 	ScanKeyInit(&key, column, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(oid));
 	return tk_read_catalog(catalog, index, snapshot, 1, &key);
 }
+
+List *
+tk_read_lasting_rows(const char *table)
+{
+	Oid			relid = tk_lasting_table(table);
+	Relation	rel = OidIsValid(relid) ? try_table_open(relid, AccessShareLock) : NULL;
+	TupleDesc	columns;
+	List	   *rows;
+	ListCell   *lc;
+
+	if (rel == NULL)
+		return NIL;
+	columns = CreateTupleDescCopy(RelationGetDescr(rel));
+	rows = tk_read_catalog(relid, InvalidOid, NULL, 0, NULL);
+	foreach(lc, rows)
+		lfirst(lc) = tk_make_row((HeapTuple) lfirst(lc), columns);
+	table_close(rel, AccessShareLock);
+	return rows;
+}

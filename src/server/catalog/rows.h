@@ -53,6 +53,9 @@ extern TkRow *tk_find_row(const char *table, const TkCell *keys);
  */
 extern bool tk_may_read_table(const char *table);
 
+/* Returns all rows of a table of any version (members.h), which can only be read.  NIL if that version lacks the table. */
+extern List *tk_read_lasting_rows(const char *table);
+
 /* Lets the functions below read a row of a query's result. */
 extern TkRow *tk_make_row(HeapTuple tuple, TupleDesc columns);
 

@@ -265,8 +265,8 @@ tk_refuse_on_relay(const char *option, const char *what, const char *detail)
 void
 tk_refuse_to_drop_relay(void)
 {
-	const TkRow *relay = tk_find_row("relay", NULL);
-	const char *name = relay != NULL ? NameStr(*DatumGetName(tk_get_value(relay, "name"))) : NULL;
+	List	   *relays = tk_read_lasting_rows("relay");
+	const char *name = relays != NIL ? tk_get_text(linitial(relays), "name") : NULL;
 
 	if (name != NULL)
 		ereport(ERROR,

@@ -11,7 +11,6 @@
  */
 #include "postgres.h"
 
-#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
@@ -25,7 +24,6 @@
 #include "miscadmin.h"
 #include "utils/jsonb.h"
 #include "utils/lsyscache.h"
-#include "utils/rel.h"
 
 #include "server/catalog/catalog.h"
 #include "server/catalog/journal.h"
@@ -36,26 +34,6 @@
 #include "server/table/relatives.h"
 #include "sql/ddl/command.h"
 #include "sql/ddl/unfollowed.h"
-
-/* Returns a TkRow for each row of a table.  This runs in the middle of a deletion, so it uses a plain scan. */
-static List *
-read_rows(const char *table)
-{
-	Oid			relid = tk_lasting_table(table);
-	Relation	rel = OidIsValid(relid) ? try_table_open(relid, AccessShareLock) : NULL;
-	TupleDesc	columns;
-	List	   *rows;
-	ListCell   *lc;
-
-	if (rel == NULL)
-		return NIL;
-	columns = CreateTupleDescCopy(RelationGetDescr(rel));
-	rows = tk_read_catalog(relid, InvalidOid, NULL, 0, NULL);
-	foreach(lc, rows)
-		lfirst(lc) = tk_make_row((HeapTuple) lfirst(lc), columns);
-	table_close(rel, AccessShareLock);
-	return rows;
-}
 
 /* Does the pipeline publish the table, or would its patterns let the table join? */
 static bool
@@ -86,12 +64,12 @@ concerns_pipelines(Oid relid)
 	if ((kind != RELKIND_RELATION && kind != RELKIND_PARTITIONED_TABLE) ||
 		get_rel_persistence(relid) == RELPERSISTENCE_TEMP || tk_is_member(RelationRelationId, relid))
 		return false;
-	foreach(lc, read_rows("pipeline_table"))
+	foreach(lc, tk_read_lasting_rows("pipeline_table"))
 	{
 		if (DatumGetObjectId(tk_get_value(lfirst(lc), "table")) == relid)
 			return true;
 	}
-	foreach(lc, read_rows("pipeline"))
+	foreach(lc, tk_read_lasting_rows("pipeline"))
 	{
 		if (wants_table(lfirst(lc), relid))
 			return true;
@@ -154,7 +132,7 @@ may_be_used(Oid class, Oid object)
 
 	if (class == PublicationRelRelationId || class == UserMappingRelationId || tk_is_publication_of_schema(class))
 		return true;
-	foreach(lc, class == PublicationRelationId || class == ForeignServerRelationId ? read_rows("pipeline") : NIL)
+	foreach(lc, class == PublicationRelationId || class == ForeignServerRelationId ? tk_read_lasting_rows("pipeline") : NIL)
 	{
 		const char *column = class == PublicationRelationId ? "publication_oid" : "server_oid";
 		int32		id = DatumGetInt32(tk_get_value(lfirst(lc), "pipeline_id"));
@@ -194,7 +172,7 @@ needs_following(Node *stmt)
 bool
 tk_cannot_follow(Node *stmt)
 {
-	if (IsBinaryUpgrade || !tk_is_catalog_outdated() || !needs_following(stmt) || read_rows("pipeline") == NIL)
+	if (IsBinaryUpgrade || !tk_is_catalog_outdated() || !needs_following(stmt) || tk_read_lasting_rows("pipeline") == NIL)
 		return false;
 	tk_await_update();
 	return tk_is_catalog_outdated();
@@ -234,6 +212,6 @@ void
 tk_check_unhooked_command(const Node *stmt)
 {
 	if (tk_shared == NULL && !IsBinaryUpgrade && tk_is_catalog_outdated() && !IsA(stmt, AlterOwnerStmt) &&
-		read_rows("pipeline") != NIL)
+		tk_read_lasting_rows("pipeline") != NIL)
 		refuse("this object");
 }

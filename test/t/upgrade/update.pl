@@ -11,13 +11,20 @@ use TransactionalKafka;
 
 use PostgreSQL::Test::Utils;
 
-my $node = new_node_with_scripts('main', '1.0' => slurp_file(dirname(__FILE__) . '/transactional_kafka--1.0.sql'));
 my $create = q(CREATE EXTENSION transactional_kafka VERSION '1.0');
 my $update = 'ALTER EXTENSION transactional_kafka UPDATE';
 
-# Only the test shall update these catalogs.
-$node->append_conf('postgresql.conf', q(shared_preload_libraries = ''));
-$node->restart;
+# The library isn't preloaded, so that only the test updates these catalogs.
+sub start_server
+{
+	my ($name) = @_;
+	my $server = new_node_with_scripts($name, '1.0' => slurp_file(dirname(__FILE__) . '/transactional_kafka--1.0.sql'));
+
+	$server->append_conf('postgresql.conf', q(shared_preload_libraries = ''));
+	$server->restart;
+	return $server;
+}
+my $node = start_server('main');
 
 #
 # What version 1.0 has left, with an administrator's grants, and objects that use the extension's
@@ -104,16 +111,15 @@ unlike(query($node, q(SELECT pg_get_viewdef('kafka.checkpoints')), database => '
 #
 # The update beside a transaction that reads two of the tables and views, as exporters do
 #
-query($node, 'CREATE DATABASE busy');
-query($node, "$create; $update TO '1.5'", database => 'busy');
-my $reader = open_session($node, 'busy');
+my $busy = start_server('busy');
+query($busy, "$create; $update TO '1.5'");
+my $reader = open_session($busy);
 
 sub count_locks
 {
 	my ($relation, $condition) = @_;
 
-	return query($node, "SELECT count(*) FROM pg_locks WHERE relation = 'kafka.$relation'::regclass AND $condition",
-		database => 'busy');
+	return query($busy, "SELECT count(*) FROM pg_locks WHERE relation = 'kafka.$relation'::regclass AND $condition");
 }
 
 foreach my $order ([qw(snapshot copy_request)], [qw(copy_request snapshot)], [qw(relay checkpoints)])
@@ -121,10 +127,10 @@ foreach my $order ([qw(snapshot copy_request)], [qw(copy_request snapshot)], [qw
 	my ($first, $second) = @$order;
 
 	$reader->($_) foreach 'BEGIN', "SELECT FROM kafka.$first";
-	like(($node->psql('busy', "SET lock_timeout = 10; $update"))[2], qr/due to lock timeout/,
+	like(($busy->psql('postgres', "SET lock_timeout = 10; $update"))[2], qr/due to lock timeout/,
 		"the wait for $first obeys lock_timeout");
 
-	my $updater = background_sql($node, "\\connect busy\nBEGIN; $update; ROLLBACK");
+	my $updater = background_sql($busy, "BEGIN; $update; ROLLBACK");
 
 	wait_until { count_locks($first, 'NOT granted') } "the update to wait for $first";
 	$reader->($_) foreach "SELECT FROM kafka.$second", 'COMMIT';
@@ -133,11 +139,11 @@ foreach my $order ([qw(snapshot copy_request)], [qw(copy_request snapshot)], [qw
 }
 
 # Two sessions take turns, so that one of their two tables is always in use.
-my @turns = ([ $reader, 'relay' ], [ open_session($node, 'busy'), 'relay_range' ]);
+my @turns = ([ $reader, 'relay' ], [ open_session($busy), 'relay_range' ]);
 my $holds_locks;
 
 $reader->($_) foreach 'BEGIN', 'SELECT FROM kafka.relay';
-my $starved = background_sql($node, "\\connect busy\n$update");
+my $starved = background_sql($busy, $update);
 foreach (1 .. 30)
 {
 	wait_until { count_locks($turns[0][1], 'NOT granted') } "the update to wait for $turns[0][1]";
