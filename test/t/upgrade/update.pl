@@ -33,8 +33,6 @@ query($node, <<"SQL");
 $create;
 CREATE ROLE keeper;
 CREATE ROLE app;
-ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO app;
-ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO app;
 INSERT INTO kafka.pipeline (name, owner, server, server_oid) VALUES ('kept', 'keeper', 'kafka', 0);
 -- as the library of 1.0 does
 UPDATE pg_shdepend SET objsubid = 0 WHERE objid = 'kafka.pipeline'::regclass AND refobjid = 'keeper'::regrole;
@@ -48,27 +46,34 @@ CREATE TABLE history AS SELECT s AS statistics FROM kafka.stat_pipelines s;
 SQL
 my $left = <<'SQL';
 SELECT (SELECT string_agg(format('%s %s', deptype, objsubid > 0), ', ') FROM pg_shdepend
-		WHERE objid = 'kafka.pipeline'::regclass AND refobjid = 'keeper'::regrole),
+		WHERE objid = 'kafka.pipeline'::regclass AND refobjid = 'keeper'::regrole
+			AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database())),
 	(SELECT count(*) FROM pg_statistic WHERE starelid = 'kafka.produce_key'::regclass AND staattnum = 2)
 SQL
 is(query($node, $left), 'a f|1', 'what 1.0 has: a dependency that REVOKE can take away, and statistics of the key');
 
 sub list_dumped_grants
 {
-	my ($dump) = run_command([ 'pg_dump', '-d', $node->connstr('postgres') ]);
+	my ($database) = @_;
+	my ($dump) = run_command([ 'pg_dump', '-d', $node->connstr($database) ]);
 
 	return [ sort $dump =~ /^((?:GRANT|REVOKE) .* kafka\..*);/mg ];
 }
-my $grants = list_dumped_grants();
+my $grants = list_dumped_grants('postgres');
 
-query($node, 'ALTER DEFAULT PRIVILEGES REVOKE ALL ON TABLES FROM app; CREATE DATABASE stepwise TEMPLATE postgres');
+query($node, "CREATE DATABASE $_ TEMPLATE postgres") foreach qw(stepwise granting);
 query($node, $update);
 is(extension_version($node), library_version(), 'the extension is updated');
 is(query($node, $left), 'a t|0', '… which corrects both');
 is(query($node, 'SELECT pipeline, (statistics).pipeline FROM states, history'),
 	'kept|kept', 'a view on one of its views stays, and so does a column of such a row type');
 is(scalar @$grants, 5, 'pg_dump has had the grants of the administrator');
-is_deeply(list_dumped_grants(), $grants, '… and still has them, and none by default privileges');
+is_deeply(list_dumped_grants('postgres'), $grants, '… and still has them');
+query($node, "ALTER DEFAULT PRIVILEGES GRANT ALL ON $_ TO app", database => 'granting') foreach qw(FUNCTIONS TABLES);
+query($node, $update, database => 'granting');
+is( query($node, q(SELECT has_table_privilege('app', 'kafka.snapshot', 'SELECT'),
+		has_function_privilege('app', 'kafka.relay_empty(regclass)', 'EXECUTE')), database => 'granting'),
+	'f|f', 'default privileges reach no new table or function');
 
 my $undo = <<'SQL';
 DROP OWNED BY app;
