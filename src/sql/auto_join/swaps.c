@@ -453,7 +453,7 @@ take_over(const TkDefinition *d, Oid relid, const TkVacated *stored, bool create
 	}
 	if (!is_sent(d, relid))
 	{
-		if (refusal != NULL)
+		if (refusal != NULL && get_rel_persistence(relid) != RELPERSISTENCE_UNLOGGED)
 			tk_warn_of_refusal(d, relid, BY_NAME, refusal);
 		else
 			warn_of_stranger(d, relid, vacated);

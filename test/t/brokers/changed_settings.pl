@@ -8,6 +8,9 @@ use KafkaRequest ();
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 
 sub alter_topic

@@ -311,7 +311,7 @@ subtest 'DDL since the position that makes a topic differ' => sub {
 			ALTER TYPE @_mood ADD VALUE 'glad'; ALTER TABLE @ SET (fillfactor = 50); ALTER TABLE @ REPLICA IDENTITY FULL}
 		]);
 	my %options = (start_slot => 'recent', publication => 'roots', include => ['public.m_[a-z]+'],
-		operations => 'insert, update, delete', scalars => 'debezium');
+		operations => 'insert, update, delete', scalars => 'debezium', auto_repair => 'off');
 	my $notices;
 
 	# An open transaction holds the slot's catalog_xmin back, so only the WAL tells that the first DDL is early.

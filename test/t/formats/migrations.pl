@@ -13,6 +13,9 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $section = read_section('../examples/README', 'Migrations in each format');
 my ($setup) = $section =~ /^```sql\n(.*?)^```/ms;
 my ($header, undef, @rows) = map { [ split / \| /, s/^\| | \|$//gr ] } $section =~ /^(\|.*)$/mg;

@@ -9,6 +9,9 @@ use RegistryGate;
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $json = JSON::PP->new->canonical;
 my %encrypt = (ruleSet => { domainRules =>
 	  [ { name => 'hide', kind => 'TRANSFORM', mode => 'WRITEREAD', type => 'ENCRYPT', tags => ['PII'] } ] });

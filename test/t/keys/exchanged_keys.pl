@@ -8,6 +8,9 @@ use JSON::PP ();
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 seed();
 
 my $node = new_node('main', 'client_min_messages = error');

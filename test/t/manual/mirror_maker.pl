@@ -9,6 +9,9 @@ use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 plan skip_all => 'make recipes fetches MirrorMaker' unless $ENV{TK_MIRROR};
 
 my $old = broker();

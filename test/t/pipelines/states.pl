@@ -10,6 +10,9 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 use TransactionalKafka;
 
+# No repair may send the rows that the test skips.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 create_server($node);
 

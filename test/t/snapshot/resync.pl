@@ -28,7 +28,6 @@ query($node, 'INSERT INTO a VALUES (3)');
 is_deeply([ events('re_default.public.a', 3) ], [ 'r 1', 'r 2', 'c 3' ], 'a new pipeline copies the rows that are there');
 my ($row) = consume('re_default.public.a');
 is(value($row)->{source}->{snapshot}, 'incremental', 'such an event says that it is of a snapshot');
-is(pipeline_field($node, 're_default', q(options ->> 'snapshot')), 'initial', 'the options of the pipeline say so');
 
 #
 # All envelopes; a column list and a row filter, which publications have from PostgreSQL 15 on

@@ -9,6 +9,9 @@ use KafkaRequest qw(delete_topic);
 use Test::More;
 use TransactionalKafka;
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main', "log_statement = none\nclient_min_messages = error");
 my $columns = '(id int PRIMARY KEY, email text)';
 

@@ -17,7 +17,7 @@ CREATE TABLE t (id int PRIMARY KEY, n int DEFAULT 0, filler char(400) DEFAULT ''
 ALTER TABLE t ALTER large SET STORAGE EXTERNAL;
 INSERT INTO t SELECT generate_series(1, 1100);
 SQL
-create_pipeline($node, 'resend', tables => ['t'], options => { auto_repair => 'all', topic_partitions => 1 });
+create_pipeline($node, 'resend', tables => ['t'], options => { resend_history => \1, topic_partitions => 1 });
 
 my $rewrite = 'ALTER TABLE t ALTER n TYPE int USING n + 1';
 my $resent = qr/^no verdict: all rows were sent again without a comparison/;

@@ -8,6 +8,9 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(plant verify repair summary verification warning_kinds);
 
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main', "client_min_messages = error\n");
 create_server($node);
 query($node, <<'SQL');

@@ -10,8 +10,8 @@ use Test::More;
 use TransactionalKafka;
 use Verify qw(verify repair warning_kinds);
 
-# The test makes most repairs by hand.
-use_options(auto_repair => 'off');
+# The test makes most repairs by hand, and adds the tables that take a former tenant's name.
+use_options(auto_repair => 'off', follow => 'table');
 
 my $registry = SchemaRegistry->new;
 my $node = new_node('main', "client_min_messages = error\n");
@@ -117,6 +117,7 @@ foreach my $envelope (is_check_all() ? 'debezium' : (), 'plain')
 query($node, <<"SQL");
 ALTER SCHEMA c RENAME TO a;
 CREATE SCHEMA c CREATE TABLE orders (id int PRIMARY KEY, v text);
+SELECT kafka.add_table('$name', 'c.orders');
 INSERT INTO c.orders VALUES (1, 'heir');
 SQL
 is(delete_stale('a.orders'), 'equal: 2 matching, 2 repaired', 'a name that another table has taken is not ours');

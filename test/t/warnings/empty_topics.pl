@@ -83,7 +83,7 @@ CREATE SCHEMA s; CREATE TABLE s.days (id int PRIMARY KEY) PARTITION BY LIST (id)
 CREATE TABLE s.day_1 PARTITION OF s.days FOR VALUES IN (1); CREATE TABLE s.day_2 PARTITION OF s.days FOR VALUES IN (2);
 CREATE TABLE s.pending (id int PRIMARY KEY); INSERT INTO s.days VALUES (1), (2)
 SQL
-create_pipeline($node, 'retiring', options => { include => 's\..*' });
+create_pipeline($node, 'retiring', options => { include => 's\..*', resend_history => \1 });
 query($node, <<'SQL');
 CALL kafka.pause('retiring');
 ALTER TABLE s.days DETACH PARTITION s.day_1 CONCURRENTLY;

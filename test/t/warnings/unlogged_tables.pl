@@ -59,7 +59,7 @@ settle($node, $_) foreach sort keys %pipelines;
 is(query($node, 'SELECT pipeline, kind FROM kafka.warnings'), '', 'a new table that is loaded unlogged has none');
 
 query($node, q(CREATE TABLE hinted (id int PRIMARY KEY, n int); INSERT INTO hinted VALUES (1, 1)));
-create_pipeline($node, 'by_list', tables => ['hinted']);
+create_pipeline($node, 'by_list', tables => ['hinted'], options => { follow => 'table' });
 query($node, s/@/hinted/gr) foreach @reload;
 my $hint_of = q(SELECT hint FROM kafka.warnings WHERE kind = 'not_sent' AND pipeline =);
 like(query($node, "$hint_of '$_'"), qr/^ALTER TABLE public.hinted SET LOGGED\./, "$_: an unlogged successor's hint")

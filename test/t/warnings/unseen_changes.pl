@@ -85,7 +85,8 @@ subtest 'schemas are swapped without a lock' => sub {
 	query($node, "CREATE SCHEMA $_ CREATE TABLE late (id int PRIMARY KEY) CREATE TABLE soon (id int PRIMARY KEY)")
 	  foreach qw(live next);
 	query($node, 'CREATE PUBLICATION swapped FOR TABLE live.late, live.soon, next.late, next.soon');
-	create_pipeline($node, 'unseen_swap', publication => 'swapped', options => { topic_partitions => 1 });
+	create_pipeline($node, 'unseen_swap', publication => 'swapped',
+		options => { follow => 'table', topic_partitions => 1 });
 	my ($writer, $swap) = map { $node->background_psql('postgres') } 1, 2;
 
 	$writer->query_safe('BEGIN; INSERT INTO live.late VALUES (1)');
