@@ -18,6 +18,7 @@
 
 #include "relay/attach.h"
 #include "relay/catalog_position.h"
+#include "relay/claim.h"
 #include "relay/readiness.h"
 #include "relay/source.h"
 #include "relay/supply/wipe.h"
@@ -329,6 +330,7 @@ tk_adopt_relay(const TkRelay *relay)
 
 	if (strcmp(timelines.present, "1") != 0)
 		(void) tk_try_subtransaction(read_timelines, &timelines);
+	tk_prove_relay_lost(source, relay);
 	tk_install_at_source(source, relay);
 	detach_copies(relay);
 	lost = tk_ask_source(source, relay, "SELECT * FROM kafka_relay_NAME.adopt($1)", TK_ARGS(relay->id));
@@ -398,14 +400,30 @@ remove_from_source(void *arg)
 	return true;
 }
 
+static bool
+return_claim(void *arg)
+{
+	const TkRelay *relay = (const TkRelay *) arg;
+	TkSource   *source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
+
+	tk_return_claim(source, relay);
+	tk_close_source(source);
+	return true;
+}
+
 static const ErrorData *
 leave_source(const TkRelay *relay)
 {
 	if (OidIsValid(relay->subscription))
 		tk_stop_subscription(relay);
 
-	/* After an adoption that has not ended, the slot is needed for the next attempt. */
-	return relay->adopts ? NULL : tk_try_subtransaction(remove_from_source, (void *) relay);
+	if (!relay->adopts)
+		return tk_try_subtransaction(remove_from_source, (void *) relay);
+
+	/* The slot is needed for the next attempt, or by the former relay.  A claim that stays hinders no attempt. */
+	if (tk_mode == TK_MODE_SEND && relay->conninfo != NULL)
+		(void) tk_try_subtransaction(return_claim, (void *) relay);
+	return NULL;
 }
 
 static void
@@ -446,7 +464,8 @@ tk_remove_relay(const TkRelay *relay)
 						error != NULL ? error->message : "the adopted slot has changes for another attempt"),
 				 errdetail("While the source has the replication slot \"%s\", it keeps all WAL.", relay->prefix),
 				 errhint("%s, run this in the source's database: %s",
-						 relay->adopts ? "Create the relay again with \"adopt\": true. Only to give these changes up" :
+						 relay->adopts ? "If the former relay runs again, do nothing. Otherwise create the relay "
+						 "again. Only to give these changes up" :
 						 "Unless another server runs this relay",
 						 tk_propose_removal(relay))));
 	remove_own_objects(relay);

@@ -9,6 +9,7 @@
 #include "lib/stringinfo.h"
 #include "utils/builtins.h"
 
+#include "relay/claim.h"
 #include "relay/readiness.h"
 #include "relay/releases.h"
 #include "relay/source.h"
@@ -195,18 +196,9 @@ tk_relay_list_source(PG_FUNCTION_ARGS)
 static bool
 has_lost_relay(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	user = tk_ask_source(source, relay, "SELECT active_pid FROM pg_replication_slots "
-									 "WHERE slot_name = 'kafka_relay_NAME' AND active", TK_NO_ARGS);
-
 	if (!has_claimed_objects(source, relay))
 		return false;
-	if (user.nrows > 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_IN_USE),
-				 errmsg("cannot adopt relay \"%s\", because process %s at the source uses its slot", relay->name,
-						tk_text_at(user, 0, 0)),
-				 errdetail("The source ends the process of a lost connection after wal_sender_timeout."),
-				 errhint("Stop the other relay, and repeat the call.")));
+	tk_require_free_slot(source, relay);
 	if (tk_relay_query("SELECT FROM kafka.pipeline", TK_NO_ARGS).nrows > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -221,21 +213,23 @@ has_lost_relay(TkSource *source, const TkRelay *relay)
 static bool
 check_name_is_free(TkSource *source, TkRelay *relay)
 {
+	bool		may_adopt = relay->adopts;
 	bool		is_prepared = tk_has_source_function(source, relay, "reader") &&
 	tk_ask_source(source, relay, "SELECT WHERE kafka_relay_NAME.reader() IS NOT NULL", TK_NO_ARGS).nrows > 0;
 	TkTextRows	found = tk_ask_source(source, relay, is_prepared ? FIND_NAMESAKES("kafka_relay_NAME.heartbeat") :
 									  FIND_NAMESAKES("pg_namespace WHERE nspname = 'kafka_relay_NAME'"), TK_NO_ARGS);
 
-	relay->adopts = relay->adopts && has_lost_relay(source, relay);
+	relay->adopts = may_adopt && has_lost_relay(source, relay);
 	if (found.nrows > 0 && !relay->adopts)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
 				 errmsg("the source already has a relay \"%s\"", relay->name),
 				 errdetail("It has a replication slot, a schema or publications named \"%s\".", relay->prefix),
 				 tk_bool_at(found, 0, 0) ? errhint("Choose another name.") :
-				 errhint("If that relay is lost, add \"adopt\": true to the options, and this one goes on from its "
-						 "slot. Otherwise choose another name. On a clone of that relay's source, or to give up the "
-						 "changes that the slot has, run this in its database at the source: %s",
+				 errhint("%s On a clone of that relay's source, or to give up the changes that the slot has, run this "
+						 "in its database at the source: %s", may_adopt ? "Choose another name." :
+						 "If that relay is lost, leave \"adopt\": false out of the options, and this one goes on from "
+						 "its slot. Otherwise choose another name.",
 						 is_prepared ? tk_propose_release(relay) : tk_propose_removal(relay))));
 	return is_prepared || relay->adopts;
 }

@@ -249,9 +249,10 @@ tk_require_same_settings(TkSource *source, const TkRelay *relay)
 	if (other.nrows > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("the lost relay \"%s\" had other patterns or options", relay->name),
-				 errhint("Repeat the call with %s, and with %s among the options. You can change them "
-						 "afterwards.", tk_text_at(other, 0, 0), tk_text_at(other, 0, 1))));
+				 errmsg("the source already has a relay \"%s\", which had other patterns or options", relay->name),
+				 errhint("Choose another name, unless that relay is lost. To replace it, repeat the call with %s, and "
+						 "with %s among the options. You can change them afterwards.",
+						 tk_text_at(other, 0, 0), tk_text_at(other, 0, 1))));
 }
 
 static void

@@ -21,6 +21,7 @@
 #include "utils/timestamp.h"
 
 #include "relay/attach.h"
+#include "relay/claim.h"
 #include "relay/entry.h"
 #include "relay/handover.h"
 #include "relay/meeting.h"
@@ -176,6 +177,7 @@ static long
 mend_copies(bool is_auto)
 {
 	bool		supplies = is_auto || tk_has_supplied_tables();
+	bool		is_awaited = supplies || relay->confirms_kafka;
 	bool		has_ranges = tk_has_ranges(relay);
 	bool		is_busy = tk_supply_stored_rows();
 	long		pause_ms;
@@ -187,7 +189,7 @@ mend_copies(bool is_auto)
 	}
 	tk_start_silent_comparisons();
 	pause_ms = has_ranges ? read_ranges(is_busy) : -1;
-	if ((supplies || pause_ms != 0 || tk_is_source_calm()) && tk_mend_whole_tables(relay, has_ranges, supplies))
+	if ((supplies || pause_ms != 0 || tk_is_source_calm()) && tk_mend_whole_tables(relay, has_ranges, is_awaited))
 		return pause_ms == 0 ? 0 : TK_TICK_MS;
 	return is_busy ? 0 : pause_ms >= 0 ? pause_ms : TK_HEARTBEAT_MS;
 }
@@ -245,6 +247,8 @@ follow_source(void)
 		if (state.survey || tk_has_source_objects())
 			tk_survey_source(relay, state.survey, tk_is_stream_intact() && is_near_source(&state));
 		tk_relay_commit();
+		if (relay->awaits_heirs && tk_has_source_objects())
+			tk_return_claim_if_asked(tk_control, relay);
 		if (!tk_may_be_restored(tk_control, relay))
 			tk_tend_handover(relay, &state);
 		tk_relay_commit();

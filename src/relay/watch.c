@@ -20,6 +20,7 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
+#include "relay/claim.h"
 #include "relay/entry.h"
 #include "relay/releases.h"
 #include "relay/source.h"
@@ -222,6 +223,10 @@ show_break(TkTextRows answer, const TkRelayState *state)
 		tk_show_relay_state(watched, "slot_lost",
 							psprintf("its replication slot \"%s\" at the source was dropped or invalidated",
 									 watched->prefix), tk_propose_resync(watched));
+	else if (tk_bool_at(answer, 0, IS_REPLACED) && watched->awaits_heirs)
+		tk_show_relay_state(watched, "failed", "another relay of this name has the slot",
+							psprintf("Drop the pipelines of this relay, and CALL kafka.drop_relay(%s). That leaves "
+									 "the other relay alone.", quote_literal_cstr(watched->name)));
 	else if (tk_text_at(answer, 0, NUMBER) == NULL)
 		tk_show_relay_state(watched, "failed", "its objects at the source belong to another relay, or to none",
 							tk_bool_at(answer, 0, IS_REPLACED) ? psprintf("If a new relay has adopted the slot, shut "
@@ -333,7 +338,17 @@ judge_answer(TkTextRows answer, const TkRelayState *state)
 		show_hindrance(answer, state);
 }
 
-/* The state is read before the source is asked, so that all requests and positions in it are older than the answer. */
+static TkTextRows
+beat(void)
+{
+	return tk_ask_source(tk_control, watched, SEND_HEARTBEAT,
+						 TK_ARGS(watched->id, psprintf(TK_LSN, LSN_FORMAT_ARGS(earlier_positions[0]))));
+}
+
+/*
+ * The state is read before the source is asked, so that all requests and positions in it are older than the answer.  A
+ * replaced relay asks for its claim before it shows that state, which stops its pipelines at their start.
+ */
 void
 tk_send_heartbeat(void)
 {
@@ -346,8 +361,13 @@ tk_send_heartbeat(void)
 	int64		offset;
 
 	(void) tk_read_relay_state(&state);
-	answer = tk_ask_source(tk_control, watched, SEND_HEARTBEAT,
-						   TK_ARGS(watched->id, psprintf(TK_LSN, LSN_FORMAT_ARGS(earlier_positions[0]))));
+	answer = beat();
+	if (tk_bool_at(answer, 0, IS_REPLACED))
+	{
+		tk_ask_for_claim(tk_control, watched);
+		asked_at = GetCurrentTimestamp();
+		answer = beat();
+	}
 	if (tk_now_us() >= heartbeat_due_us)
 	{
 		earlier_positions[0] = earlier_positions[1];

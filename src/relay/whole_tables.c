@@ -270,7 +270,7 @@ copy_tables(const List *attempts)
 }
 
 bool
-tk_mend_whole_tables(const TkRelay *relay, bool has_ranges, bool supplies)
+tk_mend_whole_tables(const TkRelay *relay, bool has_ranges, bool is_awaited)
 {
 	bool		has_worked = false;
 
@@ -282,12 +282,12 @@ tk_mend_whole_tables(const TkRelay *relay, bool has_ranges, bool supplies)
 		if (!is_needed)
 			continue;
 		has_worked = true;
-		if (supplies && tk_is_meeting_deferred())
+		if (is_awaited && tk_is_meeting_deferred())
 		{
 			(void) tk_relay_query(MARK_POSTPONED, TK_NO_ARGS);
 			break;
 		}
-		reader = supplies ? tk_meet_or_defer(relay) : tk_meet_source(relay);
+		reader = is_awaited ? tk_meet_or_defer(relay) : tk_meet_source(relay);
 		if (reader != NULL)
 			(differing ? copy_tables : compare_tables) (list_attempts(relay, has_ranges, differing));
 		tk_end_meeting();

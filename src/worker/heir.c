@@ -190,6 +190,23 @@ note_running_relay(const char *server)
 }
 
 /*
+ * Ends the time in which the relay that was taken for lost can get its slot back (../relay/claim.c), because its
+ * pipeline is about to be fenced.  Stops this pipeline if that relay has got the slot back already.
+ */
+static void
+make_adoption_final(void)
+{
+	static TkStatement forget = {
+		"UPDATE kafka.relay SET adoption = adoption - 'former' WHERE adoption ? 'former'", 0, {0}, NULL
+	};
+
+	tk_catalog_begin();
+	(void) tk_execute(&forget, NULL, NULL, false);
+	(void) tk_catalog_commit();
+	tk_await_notes();
+}
+
+/*
  * Waits until the source's position in Kafka stands still.  It may move without a clone: by the last commit of the lost
  * relay, or while a replaced relay sends what its disk still has.  The heir then watches again.  If the other relay
  * tells nothing of its heartbeats, a position that keeps moving counts as a running relay.
@@ -222,6 +239,7 @@ tk_await_inheritance(void)
 	}
 	tk_show_wait(NULL, NULL);
 	tk_end_heir_watch();
+	make_adoption_final();
 }
 
 /* Checks the heir once more, because only recovery's fence has made the lost pipeline's position final. */

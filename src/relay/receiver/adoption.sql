@@ -17,6 +17,7 @@
 --   confirmed   the slot's position, where the backlog begins
 --   described   the position at which the catalog was read, where the backlog ends
 --   trusted     up to here, a position of the lost relay means the same WAL on the present source
+--   former      the id of the relay that was taken for lost, while that relay can get the slot back (../claim.c)
 --   streams     the subscription has been enabled
 --   running     an heir has found that the "lost" relay still runs (../../worker/heir.c)
 --   reviews     what a container has accepted for each heir of its file (differences.sql)
@@ -114,7 +115,7 @@ BEGIN
 		RAISE WARNING 'the lost relay had the options %, unlike this one', other USING HINT =
 			format('To keep them, CALL kafka.alter_relay(%L, options => %L).', (SELECT name FROM kafka.relay), other);
 	END IF;
-	UPDATE kafka.relay SET heartbeat = jsonb_build_object('proven', history), adoption = jsonb_build_object(
+	UPDATE kafka.relay SET heartbeat = jsonb_build_object('proven', history), adoption = adoption || jsonb_build_object(
 		'confirmed', confirmed, 'described', described, 'trusted',
 			kafka.relay_find_trusted(history, timelines, described));
 	PERFORM kafka.relay_reattach_noted(confirmed) FROM kafka.relay WHERE released IS NULL AND confirmed < described;

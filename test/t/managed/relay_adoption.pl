@@ -101,7 +101,7 @@ query($source, 'ALTER TABLE people RENAME email TO contact; ALTER TABLE reused R
 write_all(2);
 catch_up($old);
 await_confirmation();
-like(try_sql($relay, $adopt), qr/cannot adopt relay "ra", because process \d+ at the source uses its slot/,
+like(try_sql($relay, $adopt), qr/already has a relay "ra", and process \d+ there uses its slot/,
 	'a slot in use is not taken');
 
 # The slot stays before a transaction that only one of the pipelines has sent.
@@ -139,8 +139,8 @@ INSERT INTO reused VALUES (1, 'secret'); ALTER TABLE reused DROP note, ADD note 
 INSERT INTO parted VALUES (1), (2); TRUNCATE part1; DROP TABLE part1;
 CREATE TABLE born AS SELECT 1 AS id; ALTER TABLE born ADD PRIMARY KEY (id);
 SQL
-like(try_sql($relay, $adopt =~ s/, "adopt": true//r),
-	qr/already has a relay.*HINT:  If that relay is lost, add "adopt"/s, 'the hint proposes to adopt');
+like(try_sql($relay, $adopt =~ s/"adopt": true/"adopt": false/r),
+	qr/already has a relay.*HINT:  If that relay is lost, leave "adopt": false out/s, 'the hint proposes to adopt');
 like(try_sql($relay, $adopt =~ s/\)$/, include => 'public.stored')/r), qr/had other patterns.*include => '\.\*'/s,
 	'other patterns are refused');
 query($relay, 'CREATE SCHEMA kafka_relay_ra');
@@ -156,12 +156,6 @@ like(try_sql($relay, q(CALL kafka.drop_relay('ra'))), qr/the adopted slot has ch
 query($relay, $adopt);
 my $adopted = query($source, "SELECT confirmed_flush_lsn $slot");
 
-$old->start;
-relay_becomes($old, qr/^failed\|.*another relay.*shut this server down/, 'the old relay comes back, and fails');
-like(try_sql($old, q(CALL kafka.resume('ra'))), qr/another relay has adopted the slot/, '... and so does its pipeline');
-wait_until { logged($old, qr/ERROR: .*does not belong to this relay/) } 'the end of the old apply worker';
-is(list_events(), '1 2 3', '... which sends nothing');
-
 my $difference = 'did not send table public.removed'
   . ($filters ? ', and had the option "where" for table public.narrow' : '');
 like(try_sql($relay, $create),
@@ -171,7 +165,14 @@ like(await_wait('ra'), qr/\Q$difference/, '... and says so');
 query($relay, $narrow) if $filters;
 query($relay, q(SELECT kafka.alter_pipeline('ra', '{"exclude": "public.removed"}')));
 my $hint = relay_becomes($relay, qr/^starting\|it waits for pipeline "ra_other"/, 'the relay waits for each pipeline');
-is(query($source, "SELECT confirmed_flush_lsn $slot"), $adopted, '... and nobody moves the slot');
+
+$old->start;
+relay_becomes($old, qr/^failed\|.*another relay.*shut this server down/, 'the old relay comes back, and fails');
+like(try_sql($old, q(CALL kafka.resume('ra'))), qr/another relay has adopted the slot/, '... and so does its pipeline');
+wait_until { logged($old, qr/ERROR: .*does not belong to this relay/) } 'the end of the old apply worker';
+is(list_events(), '1 2 3', '... which sends nothing');
+
+is(query($source, "SELECT confirmed_flush_lsn $slot"), $adopted, 'nobody moves the slot');
 query($relay, q(CALL kafka.create_pipeline('ra_other', 'kafka', tables => '{stored}')));
 like(await_wait('ra_other'), qr/lacks the position of the lost/, 'a pipeline without its progress record waits');
 query($relay, q(CALL kafka.drop_pipeline('ra_other')));
@@ -200,10 +201,10 @@ is_deeply(\@lsns, [ sort { $a <=> $b } @lsns ], 'source.lsn has not gone back');
 unlike(try_sql($old, q(CALL kafka.drop_pipeline('ra'); CALL kafka.drop_relay('ra');
 	CALL kafka.drop_pipeline('ra_other'))), qr/ERROR|--delete/, "no hint deletes the successor's progress topics");
 
-# With the default the slot passes what Kafka lacks, but not what an awaited standby lacks.
+# With "confirm": "disk" the slot passes what Kafka lacks, but not what an awaited standby lacks.
 query($relay, q(SELECT kafka.dismiss_warnings('ra')));
 catch_up($relay);
-query($relay, q(CALL kafka.alter_relay('ra', options => '{"confirm": null}'); CALL kafka.pause('ra');
+query($relay, q(CALL kafka.alter_relay('ra', options => '{"confirm": "disk"}'); CALL kafka.pause('ra');
 	SELECT kafka.alter_pipeline('ra', '{"standby_confirms": 1}')));
 write_all(7);
 my $written = query($source, 'SELECT pg_current_wal_lsn()');

@@ -1,5 +1,5 @@
 # A relay without options keeps each change at the source until Kafka has it, and the same calls replace it when it is
-# lost.
+# lost. While it is alive, a second relay of its name takes nothing from it.
 use strict;
 use warnings;
 
@@ -25,6 +25,46 @@ is(query($first, $options), 'false|disk', 'alter_relay() keeps the options that 
 query($first, q(CALL kafka.alter_relay('df', options => '{"store": null, "confirm": null}')));
 is(query($first, $options), '"auto"|kafka', 'a null gives an option its default');
 
+my $claimed = 'SELECT relay FROM kafka_relay_df.heartbeat';
+my $id      = query($first, 'SELECT id FROM kafka.relay');
+my $refusal = qr/ERROR:  the source already has a relay "df", .*HINT:  Choose another name/s;
+
+# The versions of the notes, of the publications' tables and of the relay's functions
+sub list_objects
+{
+	return query($source, q(SELECT xmin::text FROM kafka_relay_df.message WHERE body #>> '{note, is}' = 'pipeline'
+		UNION ALL SELECT xmin::text FROM pg_publication_rel
+		UNION ALL SELECT xmin::text FROM pg_proc WHERE pronamespace = 'kafka_relay_df'::regnamespace ORDER BY 1));
+}
+
+catch_up($first);
+await_notes($source);
+my $objects = list_objects();
+like(try_sql($second, $create_relay), $refusal, 'a second relay is refused while the first one streams');
+query($first, q(CALL kafka.pause('df')));
+stop_applying($first, $source);
+like(try_sql($second, $create_relay), $refusal, 'a relay with a free slot and a paused pipeline is alive too');
+is(query($second, 'SELECT count(*) FROM kafka.relays'), 0, 'the refused relay is gone');
+is(list_objects() . query($source, $claimed), $objects . $id, 'the refused relay has changed nothing at the source');
+query($first, q(ALTER SUBSCRIPTION kafka_relay_df ENABLE; CALL kafka.resume('df')));
+
+# A relay that is down looks like a lost one.
+lose_relay($first, $source, comes_back => 1);
+query($second, $create_relay);
+isnt(query($source, $claimed), $id, 'a relay that is down is adopted');
+query($second, q(CALL kafka.drop_relay('df')));
+is(query($source, $claimed), $id, 'it gets its slot back when the second relay is dropped');
+
+query($second, "$create_relay; " . $create_pipeline =~ s/\}/, "envelope": "plain"}/r);
+query($source, q(UPDATE orders SET state = 'open'));
+$first->start;
+relay_becomes($second, qr/^failed\|another relay of this name has the slot\|.*drop_relay/,
+	'the second relay gives way when the first one comes back');
+wait_until { list_states() eq 'new open' } 'the first relay to send';
+is(pipeline_field($first, 'df', 'state'), 'running', 'the first relay goes on by itself');
+query($second, q(CALL kafka.drop_pipeline('df'); CALL kafka.drop_relay('df')));
+relay_becomes($first, qr/^running\|\|/, 'the first relay outlasts the second one');
+
 # Only the relay's disk and the source's slot have the two updates when the relay is lost.
 catch_up($first);
 await_notes($source);
@@ -34,9 +74,16 @@ my $written = query($source, 'SELECT pg_current_wal_lsn()');
 relay_becomes($first, qr/^running\|the source keeps its WAL until pipeline "df"/, 'a paused pipeline holds the slot');
 is(query($source, "SELECT confirmed_flush_lsn < '$written' FROM pg_replication_slots"), 't',
 	'the source keeps the changes that Kafka lacks');
-lose_relay($first, $source);
+lose_relay($first, $source, comes_back => 1);
 query($second, "$create_relay; $create_pipeline");
 catch_up($second);
-is(list_states(), 'new paid shipped', 'the same calls replace the lost relay, and each change comes once');
+is(list_states(), 'new open paid shipped', 'the same calls replace the lost relay, and each change comes once');
+
+$first->start;
+relay_becomes($first, qr/^failed\|.*another relay.*shut this server down/, 'a replaced relay gets nothing back');
+like(try_sql($first, q(CALL kafka.resume('df'))), qr/another relay has adopted the slot/, 'its pipeline stays off');
+query($source, q(UPDATE orders SET state = 'closed'));
+catch_up($second);
+is(list_states(), 'new open paid shipped closed', 'only the new relay sends');
 
 done_testing();

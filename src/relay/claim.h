@@ -1,0 +1,28 @@
+/*
+ * claim.h
+ *	  Keeps an adoption from taking the slot of a relay that is alive.
+ */
+#ifndef TK_RELAY_CLAIM_H
+#define TK_RELAY_CLAIM_H
+
+#include "postgres.h"
+
+#include "relay/connection.h"
+#include "relay/definition.h"
+
+/* Raises an error if a process at the source uses the slot. */
+extern void tk_require_free_slot(TkSource *source, const TkRelay *relay);
+
+/* Watches the relay that has the claim for some seconds, and raises an error if it is alive.  Changes nothing there. */
+extern void tk_prove_relay_lost(TkSource *source, const TkRelay *relay);
+
+/* For a relay that was taken for lost: asks the new relay for the claim, and waits a moment for its answer. */
+extern void tk_ask_for_claim(TkSource *source, const TkRelay *relay);
+
+/* For a relay amid its adoption: returns the claim if the relay that was taken for lost asks for it. */
+extern void tk_return_claim_if_asked(TkSource *source, const TkRelay *relay);
+
+/* The same without being asked, before the relay is dropped. */
+extern void tk_return_claim(TkSource *source, const TkRelay *relay);
+
+#endif							/* TK_RELAY_CLAIM_H */
