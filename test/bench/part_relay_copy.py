@@ -145,7 +145,7 @@ def measure_copy(receiver, name, rows, port):
     found = {"plain_s": copy_plainly(receiver, port), "source_mb": float(sql(size))}
     with receiver.awaiting_relay(name):
         ticker = Ticker(name, rows)
-        creation = Call(receiver, create_relay(port))
+        creation = Call(receiver, create_relay(port, store=True))
         wait_until("the relay streams", lambda: creation.is_over() or is_streaming())
         wait_until("its supervisor runs", lambda: receiver.list_pids("transactional_kafka relay"))
         meter = Meter(receiver.list_pids("transactional_kafka relay")[0])

@@ -32,8 +32,7 @@ def database(name):
 
 def create_server(name, address, **options):
     options["bootstrap.servers"] = address
-    if os.environ["COMPRESSION"] != "none":
-        options.setdefault("compression.type", os.environ["COMPRESSION"])
+    options.setdefault("compression.type", os.environ["COMPRESSION"])
     listed = ", ".join(f""""{option}" '{value}'""" for option, value in options.items())
     sql(f"CREATE SERVER {name} FOREIGN DATA WRAPPER transactional_kafka OPTIONS ({listed})")
 

@@ -104,10 +104,10 @@ class Receiver:
                 self.sql("relay", "CALL kafka.drop_relay('bench')")
 
     @contextlib.contextmanager
-    def relay(self, pipeline=None, **options):
+    def relay(self, pipeline=None, store=True):
         """Makes a relay of the current database, and gives the seconds that this has taken."""
         with self.awaiting_relay(pipeline):
-            yield timed(self.sql, "relay", create_relay(**options))
+            yield timed(self.sql, "relay", create_relay(store=store))
 
     @contextlib.contextmanager
     def bare(self, workload, size):

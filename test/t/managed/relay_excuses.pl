@@ -60,7 +60,8 @@ SQL
 # These have no TOAST table then.
 query($source, "ALTER TABLE whole.$_ ALTER v TYPE bigint") foreach qw(gone_retyped gone_vacuumed);
 create_relay($relay, 'excuses', $source, q(options => '{"store": false}'));
-create_pipeline($relay, "ex_$_", options => { %{ $options{$_} }, include => "$_\[.].*", topic_partitions => 1 })
+create_pipeline($relay, "ex_$_", options => { auto_repair => 'off', resend_history => \1, %{ $options{$_} },
+		include => "$_\[.].*", topic_partitions => 1 })
   foreach sort keys %options;
 query($relay, "SELECT kafka.set_table('ex_whole', 'whole.$_->[0]', '$_->[1]')")
   foreach [ appended => '{"operations": ["insert", "delete"]}' ], [ lost_append => '{"operations": "insert"}' ],

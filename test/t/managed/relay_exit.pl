@@ -15,7 +15,8 @@ INSERT INTO large SELECT g, CASE WHEN g % 20 = 0 THEN long ELSE md5(g::text) END
 FROM generate_series(1, 50000) g, (SELECT string_agg(md5(i::text), '') FROM generate_series(1, 100) i) l (long);
 ANALYZE large;
 SQL
-my $call = background_sql($relay, "CALL kafka.create_relay('ended', " . quote(address_of($source)) . ')');
+my $call = background_sql($relay, "CALL kafka.create_relay('ended', " . quote(address_of($source))
+	  . store_argument() . ')');
 wait_until { query($relay, 'SELECT count(*) FROM kafka.relay_progress WHERE rows_done > 0') } 'the first range';
 
 # The insertion of a long value waits for this lock.

@@ -54,7 +54,7 @@ query($source, "ALTER TABLE $_ ADD gone int; ALTER TABLE $_ DROP gone, ADD rank 
   foreach 'log', grep { /^aged/ } @tables;
 query($source, "ALTER TABLE $_ ALTER rank DROP DEFAULT") foreach qw(aged_doc aged_bare aged_bare_twice);
 create_relay($relay, 'nf', $source, q(options => '{"store": false}'));
-create_pipeline($relay, 'nf', options => {include => 'public[.].*'});
+create_pipeline($relay, 'nf', options => {include => 'public[.].*', auto_repair => 'off', resend_history => \1});
 catch_up($relay);
 
 is(query($source, <<'SQL'), 't|t', 'an xmin that seems to lie in the future is old, but that of a savepoint is young');

@@ -274,7 +274,8 @@ query($source, "SET ROLE admin; $removal");
 is(list_leftovers($source), '', '... until the administrator removes them');
 
 query($source, 'DROP OWNED BY reader');
-as_administrator(sub { query($relay, "CALL kafka.create_relay('rp', $limited)" =~ s/user=reader/user=admin/r) });
+as_administrator(sub { query($relay, "CALL kafka.create_relay('rp', $limited" =~ s/user=reader/user=admin/r
+	. store_argument() . ')') });
 $copies = count_copies();
 $alter  = "CALL kafka.alter_relay('rp', source => $limited)";
 follow_hint(try_sql($relay, $alter));
@@ -288,7 +289,7 @@ is(count_copies(), $copies, '... without a copy');
 query($relay, 'CREATE DATABASE second');
 query($relay, 'CREATE EXTENSION transactional_kafka', database => 'second');
 stop_applying($relay, $source);
-$create = "CALL kafka.create_relay('rp', $limited)";
+$create = qq(CALL kafka.create_relay('rp', $limited, options => '{"store": true, "adopt": false}'));
 ($removal) = try_sql($relay, "\\c second\n$create") =~ /source already has a relay "rp".*at the source: (.*)/s;
 ok($removal, "another relay can't take the objects");
 is(try_as('reader', $removal), '', '... until the role has followed the hint for a relay that is gone');

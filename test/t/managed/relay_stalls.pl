@@ -220,8 +220,8 @@ query($source, q(INSERT INTO accents VALUES ('é')));
 catch_up($relay);
 is(query($relay, 'SELECT octet_length(accents::text) FROM accents'), "4\n4", 'client_encoding garbles no text');
 
-query($source, q(CREATE OR REPLACE FUNCTION kafka_relay_rs.version() RETURNS text LANGUAGE sql RETURN '1.10'));
-like(relay_becomes($relay, qr/^failed\|.*message of version 1\.10/, 'a newer message is refused, whatever is logged'),
+query($source, q(CREATE OR REPLACE FUNCTION kafka_relay_rs.version() RETURNS text LANGUAGE sql RETURN '10.0'));
+like(relay_becomes($relay, qr/^failed\|.*message of version 10\.0/, 'a newer message is refused, whatever is logged'),
 	qr/ALTER EXTENSION/, '... with a hint');
 
 # This session stands for a failed worker that still has the origin. The log has each new reason after its error.
@@ -235,7 +235,7 @@ query($relay, q(ALTER SYSTEM SET wal_retrieve_retry_interval = '1500ms'; SELECT 
 wait_until { eval { $origin->('SELECT 1 FROM pg_replication_origin, pg_replication_origin_session_setup(roname)') } }
 'the origin';
 wait_until { logged($relay, qr/its subscription fails: $in_use/, $log) } 'the reason';
-my ($until_shown) = slurp_file($relay->logfile) =~ /.*ERROR: \N*version 1\.10(.*?)its subscription fails: $in_use/s;
+my ($until_shown) = slurp_file($relay->logfile) =~ /.*ERROR: \N*version 10\.0(.*?)its subscription fails: $in_use/s;
 cmp_ok(scalar(() = $until_shown =~ /\] ERROR:  $in_use/g), '>=', 3, 'an origin in use hides that only if it lasts');
 $origin->('SELECT pg_replication_origin_session_reset()');
 like(try_sql($relay, q(CALL kafka.resync_relay('rs'))), qr/are newer than/, '... and no call replaces newer objects');

@@ -75,7 +75,7 @@ is(try_sql($relay, qq(CALL kafka.alter_relay('st', exclude => '$_'))), '', "no w
 like(set_store($_), qr/ERROR.*option "store"/s, "the value $_ is refused")
   foreach '"false"', '"items"', '""', '[]', '"a.("';
 create_pipeline($relay, 'st', options => { include => '.*', topic_partitions => 1, toast => 'fetch',
-	tables => { outbox => { route => 'outbox' } } });
+	auto_repair => 'off', resend_history => \1, tables => { outbox => { route => 'outbox' } } });
 is(warnings_after(), '', 'a new relay has no warnings');
 like(try_sql($relay, qq(UPDATE kafka.relay_table SET $_ WHERE "table" = 'kept'::regclass)),
 	qr/violates check constraint "relay_table_mode"/, "a stored copy refuses $_, which gives no mode")

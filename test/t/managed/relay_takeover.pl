@@ -59,7 +59,7 @@ sub position_of { return query($_[0], q(SELECT pg_current_wal_insert_lsn() - '0/
 
 like(translate(), qr/"start_slot": "debezium".*"include": \["public\\\\\.orders"\]/s,
 	"the translation sends only the tables of the connector's publication");
-like(translate('slot.name' => 'none'), qr/\{\s*"continue_source": true,\s*"snapshot": "initial"/,
+like(translate('slot.name' => 'none'), qr/\{\s*"continue_source": true,(?!.*"(?:snapshot|start_slot)")/s,
 	'without a slot it takes a snapshot, and continues the source');
 like(translate('database.dbname' => 'other'), qr/it is not the relay's source/, 'refused: another database');
 like(translate('publication.name' => 'wide'), qr/table public.uncopied, but the relay has no copy/,

@@ -24,7 +24,8 @@ sub adopt
 
 	create_relay($relay, 'wv', $source, q(options => '{"store": false, "confirm": "kafka", "adopt": true}'));
 	create_pipeline($relay, 'wv',
-		options => { include => 'public[.].*', snapshot => 'none', toast => 'fetch', topic_partitions => 1 });
+		options => { include => 'public[.].*', snapshot => 'none', toast => 'fetch', topic_partitions => 1,
+			auto_repair => 'off', resend_history => \1 });
 	catch_up($relay);
 	return;
 }

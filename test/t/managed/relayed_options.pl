@@ -88,7 +88,7 @@ SQL
 query($relay,
 	q(CREATE USER MAPPING FOR PUBLIC SERVER kafka OPTIONS (mask_key 'a secret that has more than 32 characters')));
 create_storing_relay($relay, 'ro', $source);
-create_pipeline($relay, 'ro', options => { include => '.*', topic_partitions => 1 });
+create_pipeline($relay, 'ro', options => { include => '.*', auto_repair => 'off', topic_partitions => 1 });
 set_options(
 	keyed    => '{"key": ["a"], "partition_by": ["b"]}',
 	brief    => '{"key": ["a"]}',

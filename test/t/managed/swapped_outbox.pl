@@ -84,7 +84,7 @@ sub call_in_both
 }
 
 migrate('DELETE FROM outbox');
-call_in_both(q(alter_pipeline(%p, '{"follow": null, "include": null}')));
+call_in_both(q(alter_pipeline(%p, '{"follow": "table", "include": null}')));
 call_in_both(q(add_table(%p, 'outbox', '{"route": "outbox"}')));
 migrate(insert('outbox', 4));
 swap('fresh', 'INSERT INTO fresh TABLE outbox');

@@ -97,7 +97,7 @@ sub begin_cases
 	at_source(join ';', map { fill_in($_, $_->{create}) } @chosen);
 	await_relay();
 	create_pipeline($relay, $pipeline, %in, tables => [ map { $_->{name} } @chosen ], options => {
-		%$more, topic_partitions => 1,
+		auto_repair => 'off', follow => 'table', resend_history => \1, %$more, topic_partitions => 1,
 		topic_rules => [ { pattern => '.*[.]tenant_.*', topic => "$pipeline.tenants", shared => \1 } ],
 		tables => { map { ($_->{name} => $_->{options}) } grep { $_->{options} } @chosen } });
 	await_relay();

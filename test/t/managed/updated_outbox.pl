@@ -39,7 +39,7 @@ query($source, "CREATE TABLE $_ (id int PRIMARY KEY, aggregatetype text, aggrega
 query($source, q(CREATE TABLE parted (LIKE doubted INCLUDING ALL) PARTITION BY RANGE (id);
 	CREATE SCHEMA apart; CREATE TABLE apart.part (LIKE doubted INCLUDING ALL);
 	INSERT INTO apart.part SELECT id, 'marked_parted', aggregateid, type, payload FROM doubted));
-create_relay($relay, 'marked', $source, q(include => '.*(doubted|parted)'));
+create_storing_relay($relay, 'marked', $source, q(include => '.*(doubted|parted)'));
 create_pipeline($relay, 'marked', options => {include => '.*rerouted'});
 add_outbox('parted');
 
