@@ -236,7 +236,7 @@ CREATE FUNCTION kafka.relay_list_debts(p kafka.pipeline, OUT copy regclass, OUT 
 	OUT is_outbox boolean, OUT is_leaf boolean, OUT owes_rows boolean, OUT has_migrated boolean)
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT copy, root, note, o.options ->> 'route' = 'outbox' IS TRUE, is_leaf,
-		is_leaf AND coalesce(note ? 'unfinished', p.options ->> 'snapshot' = 'initial', false),
+		is_leaf AND coalesce(note ? 'unfinished', NOT p.options @> '{"snapshot": "none"}'),
 		note ->> 'shape' <> kafka.relay_digest_shape(t.description || CASE
 				WHEN kafka.relay_keeps_values(note -> 'storage', t.description)
 					AND note #> '{storage, stamps, publication}' = t.description #> '{stamps, publication}'
