@@ -4,7 +4,7 @@ groups:
   - name: transactional_kafka
     rules:
       # This alert covers whatever keeps this server's committed transactions from Kafka. A relay also needs
-      # the group transactional_kafka_relay, or if it was made by hand KafkaSubscriptionStopped.
+      # the group transactional_kafka_relay.
       - alert: KafkaPipelineBehind
         expr: transactional_kafka_lag_seconds > 300
         for: 1m

@@ -7,7 +7,7 @@
 
 #include "postgres.h"
 
-/* Is it the subscription of this database's relay?  One that was made by hand may have a similar name. */
+/* Is it the subscription of this database's relay?  A user's own subscription may have a similar name. */
 extern bool tk_is_own_subscription(const char *name);
 
 extern void tk_subscription_guard_init(void);

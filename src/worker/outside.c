@@ -505,11 +505,6 @@ void
 tk_catalog_instances(const uint64_t instances[2])
 {
 	tk_state_instances(pipeline_id(), instances, tk_pipeline->prefix, tk_pipeline->pool_size);
-
-	/* This is the first start after a promotion.  kafka.accept_position() warns its caller itself. */
-	if (instances[0] != 0 && !tk_is_same_branch(instances[0], instances[1]) && !tk_pipeline->accepting &&
-		tk_pipeline->remembered.upgraded_from == 0)
-		tk_warn_of_subscription_gaps(tk_pipeline->definition);
 }
 
 uint64_t

@@ -71,23 +71,7 @@ BEGIN ATOMIC
 	FROM server, standby s, kafka.pipelines p
 	WHERE NOT is_standby AND s.sync_state NOT IN ('sync', 'quorum')
 		AND coalesce(p.options ->> 'standby_confirms', '0') = '0'
-		AND (s.slot_name = ANY (awaited_slots)) IS NOT TRUE
-	UNION ALL
-	SELECT p.pipeline, s.name,
-		pg_catalog.format('subscription "%s" confirms changes that this standby may lack, and skips them after a '
-			'failover',
-			u.subname),
-		'Make the standby synchronous, and ALTER SUBSCRIPTION ... SET (synchronous_commit = on).'
-	FROM server, standby s, kafka.pipelines p, pg_catalog.pg_subscription u, pg_catalog.pg_database d
-	WHERE NOT is_standby AND d.oid = u.subdbid AND d.datname = pg_catalog.current_database()
-		AND u.subname NOT IN (SELECT r.slot_name FROM kafka.relays r)
-		AND (s.sync_state NOT IN ('sync', 'quorum')
-			OR pg_catalog.lower(u.subsynccommit) IN ('local', 'off', 'false', 'no', '0'))
-		AND EXISTS (
-			SELECT FROM pg_catalog.pg_subscription_rel r, pg_catalog.unnest(p.tables) t(relid)
-			WHERE r.srsubid = u.oid AND (r.srrelid = t.relid
-				OR r.srrelid IN (SELECT pg_catalog.pg_partition_ancestors(t.relid))
-				OR t.relid IN (SELECT pg_catalog.pg_partition_ancestors(r.srrelid))));
+		AND (s.slot_name = ANY (awaited_slots)) IS NOT TRUE;
 END;
 COMMENT ON FUNCTION kafka.check_failover() IS
 'what pipelines lack for a failover, a row each; the primary and the standby see different things, so ask both';

@@ -129,7 +129,7 @@ typedef struct TkNotedTopic
 	Oid			sharer;			/* another database that writes to it, until a scout has stored that */
 } TkNotedTopic;
 
-/* A subscription's apply worker, as a scout has seen it (subscriptions.c) */
+/* A relay's apply worker, as a scout has seen it (subscriptions.c) */
 typedef struct TkApplyWorker
 {
 	Oid			subscription;
@@ -138,15 +138,13 @@ typedef struct TkApplyWorker
 	int			misses;			/* looks that found it missing or replaced since it last made progress */
 } TkApplyWorker;
 
-#define TK_WATCHED_SUBSCRIPTIONS 16
-
 typedef struct TkSubscriptionWatch
 {
-	int			nworkers;		/* 0 = the database has no subscription, and needs no regular scout */
-	TkApplyWorker workers[TK_WATCHED_SUBSCRIPTIONS];
+	int			nworkers;		/* 0 = the database has no relay, and needs no regular scout */
+	TkApplyWorker worker;
 	int64		looked_us;
 	bool		stopped;		/* a table has the warning subscription_stopped */
-	char		reason[TK_REASON_MAX];	/* "" = no subscription to the pipeline's tables has a problem */
+	char		reason[TK_REASON_MAX];	/* "" = no problem concerns the pipeline's tables */
 	char		hint[TK_HINT_MAX];
 } TkSubscriptionWatch;
 

@@ -1,6 +1,6 @@
 /*
  * subscriptions.c
- *	  The health of the subscriptions that write to a pipeline's tables: see subscriptions.h.
+ *	  Warns a pipeline's tables while their relay's subscription applies no changes.
  *
  * PostgreSQL has no state for a subscription that fails.  Its apply worker exits, and another one starts and fails at the
  * same change, after a moment or at the end of a large transaction.  One look can't tell that from a single restart.  So
@@ -28,16 +28,13 @@
 /* A subscription has stopped if so many looks have missed its worker. */
 #define MISSES_WHEN_STOPPED 2
 
-#define GAP_HINT \
-	"Copy the tables again, as src/worker/README describes, unless this server has lost none of its transactions."
+#define RELAY_HINT "SELECT state, reason, hint FROM kafka.relays says why, and what to do."
 
 typedef struct SubscriptionLook
 {
 	const char *name;
-	bool		is_relays;		/* create_relay() has made it */
 	bool		enabled;
 	bool		has_tables;
-	bool		copying;
 	bool		applying;		/* its worker is within a transaction that has written */
 	TkApplyWorker worker;
 } SubscriptionLook;
@@ -50,45 +47,38 @@ typedef struct WatchCall
 } WatchCall;
 
 /*
- * Returns the subscriptions of this database.  Only an apply worker that has heard from the publisher has a received_lsn
- * and no relid; the parallel workers of version 16 have neither.
+ * Returns the subscription of this database's relay, or NULL.  Only an apply worker that has heard from the source has
+ * a received_lsn and no relid; the parallel workers of version 16 have neither.
  */
-static List *
-list_subscriptions(void)
+static SubscriptionLook *
+look_at_subscription(void)
 {
 	static TkStatement find = {
-		"SELECT s.oid, s.subname, s.subenabled, coalesce(r.copying, false), coalesce(w.pid, 0), "
+		"SELECT s.oid, s.subname, s.subenabled, coalesce(w.pid, 0), "
 		"EXISTS (SELECT FROM pg_catalog.pg_stat_get_activity(w.pid) a "
 		"WHERE a.pid = w.pid AND a.backend_xid IS NOT NULL), "
 		"coalesce((SELECT remote_lsn FROM pg_catalog.pg_replication_origin_status "
-		"WHERE external_id = 'pg_' || s.oid), '0/0'), r.srsubid IS NOT NULL "
-		"FROM pg_catalog.pg_subscription s JOIN pg_catalog.pg_database d ON d.oid = s.subdbid "
-		"LEFT JOIN (SELECT srsubid, pg_catalog.bool_or(srsubstate <> 'r') AS copying "
-		"FROM pg_catalog.pg_subscription_rel GROUP BY 1) r ON r.srsubid = s.oid "
-		"LEFT JOIN pg_catalog.pg_stat_subscription w "
+		"WHERE external_id = 'pg_' || s.oid), '0/0'), "
+		"EXISTS (SELECT FROM pg_catalog.pg_subscription_rel WHERE srsubid = s.oid) "
+		"FROM kafka.relay r JOIN pg_catalog.pg_subscription s ON s.subname = '" TK_RELAY_PREFIX "' || r.name "
+		"JOIN pg_catalog.pg_database d ON d.oid = s.subdbid LEFT JOIN pg_catalog.pg_stat_subscription w "
 		"ON w.subid = s.oid AND w.relid IS NULL AND w.received_lsn IS NOT NULL "
-		"WHERE d.datname = pg_catalog.current_database() ORDER BY s.oid", 0, {0}, NULL
+		"WHERE d.datname = pg_catalog.current_database()", 0, {0}, NULL
 	};
-	uint64		n = tk_execute(&find, NULL, NULL, false);
-	List	   *subscriptions = NIL;
+	SubscriptionLook *s;
 
-	for (uint64 row = 0; row < n; row++)
-	{
-		SubscriptionLook *s = palloc0(sizeof(SubscriptionLook));
-
-		s->worker.subscription = DatumGetObjectId(tk_result_value(row, 1));
-		s->name = pstrdup(NameStr(*DatumGetName(tk_result_value(row, 2))));
-		s->is_relays = tk_is_relay_subscription(s->name);
-		s->enabled = DatumGetBool(tk_result_value(row, 3));
-		s->copying = DatumGetBool(tk_result_value(row, 4));
-		s->worker.pid = DatumGetInt32(tk_result_value(row, 5));
-		s->applying = DatumGetBool(tk_result_value(row, 6));
-		s->worker.applied_lsn = DatumGetLSN(tk_result_value(row, 7));
-		s->has_tables = DatumGetBool(tk_result_value(row, 8));
-		s->worker.misses = s->worker.pid == 0 ? MISSES_WHEN_STOPPED : 0;
-		subscriptions = lappend(subscriptions, s);
-	}
-	return subscriptions;
+	if (tk_execute(&find, NULL, NULL, false) == 0)
+		return NULL;
+	s = palloc0(sizeof(SubscriptionLook));
+	s->worker.subscription = DatumGetObjectId(tk_result_value(0, 1));
+	s->name = pstrdup(NameStr(*DatumGetName(tk_result_value(0, 2))));
+	s->enabled = DatumGetBool(tk_result_value(0, 3));
+	s->worker.pid = DatumGetInt32(tk_result_value(0, 4));
+	s->applying = DatumGetBool(tk_result_value(0, 5));
+	s->worker.applied_lsn = DatumGetLSN(tk_result_value(0, 6));
+	s->has_tables = DatumGetBool(tk_result_value(0, 7));
+	s->worker.misses = s->worker.pid == 0 ? MISSES_WHEN_STOPPED : 0;
+	return s;
 }
 
 /* before: the previous look, or NULL.  spaced: it was long enough ago for a worker to start. */
@@ -106,109 +96,68 @@ count_misses(const SubscriptionLook *s, const TkApplyWorker *before, bool spaced
 	return s->worker.pid == before->pid && !s->applying ? 0 : before->misses;
 }
 
-/* Subscriptions for which the watch has no room are judged by this look alone. */
 static void
-compare_with_last_look(List *subscriptions, TkSubscriptionWatch *watch)
+compare_with_last_look(SubscriptionLook *s, TkSubscriptionWatch *watch)
 {
-	TkSubscriptionWatch last = *watch;
-	bool		spaced = tk_now_us() - last.looked_us >= TK_SUBSCRIPTION_LOOK_MS * INT64CONST(1000) / 2;
+	TkApplyWorker last = watch->worker;
+	bool		spaced = tk_now_us() - watch->looked_us >= TK_SUBSCRIPTION_LOOK_MS * INT64CONST(1000) / 2;
+	bool		is_same;
 
 	if (spaced)
 		watch->looked_us = tk_now_us();
-	watch->nworkers = Min(list_length(subscriptions), TK_WATCHED_SUBSCRIPTIONS);
-	for (int i = 0; i < watch->nworkers; i++)
+	watch->nworkers = s != NULL;
+	if (s == NULL)
 	{
-		SubscriptionLook *s = list_nth(subscriptions, i);
-		const TkApplyWorker *before = NULL;
-
-		for (int j = 0; j < last.nworkers; j++)
-		{
-			if (last.workers[j].subscription == s->worker.subscription)
-				before = &last.workers[j];
-		}
-		s->worker.misses = count_misses(s, before, spaced);
-		watch->workers[i] = s->worker;
-		if (!spaced && before != NULL)
-			watch->workers[i].pid = before->pid;
+		watch->worker.subscription = InvalidOid;
+		return;
 	}
+	is_same = last.subscription == s->worker.subscription;
+	s->worker.misses = count_misses(s, is_same ? &last : NULL, spaced);
+	watch->worker = s->worker;
+	if (!spaced && is_same)
+		watch->worker.pid = last.pid;
 }
 
 static TkSubscriptionProblem *
-make_problem(const SubscriptionLook *s, TkWarningKind kind, const char *what, const char *hint)
+make_problem(const SubscriptionLook *s, TkWarningKind kind, const char *what)
 {
 	static TkStatement find = {
-		"SELECT srrelid FROM pg_catalog.pg_subscription_rel WHERE srsubid = $1 AND ($2 OR srsubstate <> 'r')",
-		2, {OIDOID, BOOLOID}, NULL
+		"SELECT srrelid FROM pg_catalog.pg_subscription_rel WHERE srsubid = $1", 1, {OIDOID}, NULL
 	};
-	Datum		values[2] = {
-		ObjectIdGetDatum(s->worker.subscription), BoolGetDatum(kind != TK_WARNING_SUBSCRIPTION_COPYING)
-	};
+	Datum		subscription = ObjectIdGetDatum(s->worker.subscription);
 	TkSubscriptionProblem *problem = palloc0(sizeof(TkSubscriptionProblem));
 	ListCell   *lc;
 
 	problem->kind = kind;
 	problem->reason = psprintf("subscription \"%s\" %s", s->name, what);
-	problem->hint = hint;
+	problem->hint = RELAY_HINT;
 	problem->concerns_all = !s->has_tables;
-	(void) tk_execute(&find, values, NULL, false);
+	(void) tk_execute(&find, &subscription, NULL, false);
 	foreach(lc, tk_result_oids())
 		problem->leaves = list_concat(problem->leaves, tk_leaves_of(lfirst_oid(lc)));
 	problem->leaves = tk_make_oid_set(problem->leaves);
 	return problem;
 }
 
-#define RELAY_HINT "SELECT state, reason, hint FROM kafka.relays says why, and what to do."
-
-/* Stopped subscriptions come first. */
-static List *
-list_problems(const List *subscriptions)
+/* Returns NULL if there is no subscription, or if it has no problem. */
+static TkSubscriptionProblem *
+find_problem(const SubscriptionLook *s)
 {
-	List	   *stopped = NIL;
-	List	   *copying = NIL;
-	const ListCell *lc;
+	if (s == NULL || (!s->enabled && (tk_is_adopting() || tk_is_released())))
+		return NULL;
 
-	foreach(lc, subscriptions)
-	{
-		const SubscriptionLook *s = lfirst(lc);
-
-		if (s->is_relays && !s->enabled && (tk_is_adopting() || tk_is_released()))
-			continue;
-
-		/* pg_dump leaves out which tables a subscription has.  If it is only enabled, it discards their changes. */
-		if (s->is_relays && s->has_tables && (!s->enabled || s->worker.misses >= MISSES_WHEN_STOPPED))
-			stopped = lappend(stopped,
-							  make_problem(s, TK_WARNING_SUBSCRIPTION_STOPPED, "applies no changes", RELAY_HINT));
-		else if (!s->has_tables)
-			copying = lappend(copying,
-							  make_problem(s, TK_WARNING_SUBSCRIPTION_COPYING, "has no tables, so it applies no changes",
-										   s->is_relays && tk_has_relay() ? RELAY_HINT :
-										   "If it was restored from a dump, copy its tables again, "
-										   "as src/worker/README describes."));
-		else if (!s->enabled)
-			stopped = lappend(stopped,
-							  make_problem(s, TK_WARNING_SUBSCRIPTION_STOPPED, "is disabled, so no changes arrive",
-										   psprintf("If an error has disabled it, the server's log has the cause. "
-													"To continue, ALTER SUBSCRIPTION %s ENABLE.",
-													quote_identifier(s->name))));
-		else if (s->worker.misses >= MISSES_WHEN_STOPPED)
-			stopped = lappend(stopped,
-							  make_problem(s, TK_WARNING_SUBSCRIPTION_STOPPED, "fails or can't connect, so no changes arrive",
-										   "The server's log has the error. If a table was altered at the publisher, "
-										   "alter it here too. The subscription then continues by itself."));
-		if (s->copying)
-			copying = lappend(copying,
-							  make_problem(s, TK_WARNING_SUBSCRIPTION_COPYING,
-										   "has not finished its initial copy, so rows are missing and transactions may be split",
-										   "Wait until pg_subscription_rel has srsubstate 'r' for all tables. "
-										   "If the copy fails, the server's log has the error."));
-	}
-	return list_concat(stopped, copying);
+	/* pg_upgrade leaves out which tables a subscription has. */
+	if (!s->has_tables)
+		return make_problem(s, TK_WARNING_SUBSCRIPTION_COPYING, "has no tables, so it applies no changes");
+	if (!s->enabled || s->worker.misses >= MISSES_WHEN_STOPPED)
+		return make_problem(s, TK_WARNING_SUBSCRIPTION_STOPPED, "applies no changes");
+	return NULL;
 }
 
-List *
-tk_find_subscription_problems(void)
+TkSubscriptionProblem *
+tk_find_subscription_problem(void)
 {
-	return RecoveryInProgress() ? NIL : list_problems(list_subscriptions());
+	return RecoveryInProgress() ? NULL : find_problem(look_at_subscription());
 }
 
 bool
@@ -290,27 +239,6 @@ warn_of_problem(const TkDefinition *d, const TkSubscriptionProblem *problem, con
 	return warned;
 }
 
-/*
- * A publisher never sends again what a subscription has confirmed, and doesn't tell the subscriber that it asks for too
- * early a position.  So nothing here can prove that changes are missing.
- */
-void
-tk_warn_of_subscription_gaps(const TkDefinition *d)
-{
-	ListCell   *lc;
-
-	foreach(lc, list_subscriptions())
-	{
-		const TkSubscriptionProblem *problem =
-		make_problem(lfirst(lc), TK_WARNING_SUBSCRIPTION_GAP,
-					 "has skipped changes if this server has lost transactions by a failover or restore", GAP_HINT);
-
-		/* A relay notices its own gaps, and compares its copies with the source. */
-		if (!((const SubscriptionLook *) lfirst(lc))->is_relays)
-			(void) warn_of_problem(d, problem, find_concerned_tables(d, problem));
-	}
-}
-
 void
 tk_check_no_subscription_gap(const TkDefinition *d, Oid table)
 {
@@ -325,36 +253,30 @@ tk_check_no_subscription_gap(const TkDefinition *d, Oid table)
 							tk_qualified_name(lfirst_oid(lc))),
 					 errdetail("The topic may have changes of the publisher that the table lacks, and a repair would "
 							   "take them back."),
-					 errhint(GAP_HINT " Then dismiss the warning.")));
+					 errhint("Copy the table from its publisher again, unless this server has lost none of its "
+ "transactions. Then dismiss the warning.")));
 	}
 }
 
 /*
- * A table has one warning of each kind, that of its first problem.  Returns whether a table has one of this kind that
+ * Gives or withdraws the warnings of this kind.  problem may be NULL.  Returns whether a table has such a warning that
  * nobody has dismissed.
  */
 static bool
-show_problems(WatchCall *call, const List *problems, TkWarningKind kind)
+show_problem(WatchCall *call, const TkSubscriptionProblem *problem, TkWarningKind kind)
 {
 	List	   *warned = NIL;
 	const ListCell *lc;
 
-	foreach(lc, problems)
-	{
-		const TkSubscriptionProblem *problem = lfirst(lc);
-		List	   *tables = problem->kind == kind ? find_concerned_tables(call->d, problem) : NIL;
-		List	   *added = tables != NIL ? warn_of_problem(call->d, problem, tk_oids_not_in_set(tables, warned)) : NIL;
-
-		if (call->watch.reason[0] == '\0' && is_any_shown(call->d, kind, added))
-		{
-			tk_copy_text(call->watch.reason, sizeof(call->watch.reason), problem->reason);
-			tk_copy_text(call->watch.hint, sizeof(call->watch.hint), problem->hint);
-		}
-		warned = tk_make_oid_set(list_concat(warned, added));
-	}
+	if (problem != NULL && problem->kind == kind)
+		warned = tk_make_oid_set(warn_of_problem(call->d, problem, find_concerned_tables(call->d, problem)));
 	foreach(lc, tk_oids_not_in_set(find_warned_tables(call->d, kind, NULL), warned))
 		tk_withdraw_warnings(call->d, lfirst_oid(lc), TK_WARNING_BIT(kind), NIL);
-	return is_any_shown(call->d, kind, warned);
+	if (problem == NULL || !is_any_shown(call->d, kind, warned))
+		return false;
+	tk_copy_text(call->watch.reason, sizeof(call->watch.reason), problem->reason);
+	tk_copy_text(call->watch.hint, sizeof(call->watch.hint), problem->hint);
+	return true;
 }
 
 static bool
@@ -362,16 +284,15 @@ watch_pipeline(void *arg)
 {
 	WatchCall  *call = arg;
 	WatchCall	updated;		/* an error must not clear the reason */
-	List	   *subscriptions;
-	List	   *problems;
+	SubscriptionLook *subscription = look_at_subscription();
+	const TkSubscriptionProblem *problem;
 
-	subscriptions = list_subscriptions();
-	compare_with_last_look(subscriptions, &call->watch);
-	problems = list_problems(subscriptions);
+	compare_with_last_look(subscription, &call->watch);
+	problem = find_problem(subscription);
 	updated = *call;
 	updated.watch.reason[0] = updated.watch.hint[0] = '\0';
-	updated.watch.stopped = show_problems(&updated, problems, TK_WARNING_SUBSCRIPTION_STOPPED);
-	(void) show_problems(&updated, problems, TK_WARNING_SUBSCRIPTION_COPYING);
+	updated.watch.stopped = show_problem(&updated, problem, TK_WARNING_SUBSCRIPTION_STOPPED);
+	(void) show_problem(&updated, problem, TK_WARNING_SUBSCRIPTION_COPYING);
 	*call = updated;
 	return true;
 }

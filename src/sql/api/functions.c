@@ -47,7 +47,6 @@
 #include "server/runtime/shared_topics.h"
 #include "server/runtime/slot.h"
 #include "server/runtime/state_hints.h"
-#include "server/runtime/subscriptions.h"
 #include "server/runtime/upgraded.h"
 #include "sql/api/cluster.h"
 #include "sql/api/deferred.h"
@@ -725,7 +724,6 @@ tk_accept_position(PG_FUNCTION_ARGS)
 				 errdetail("accept_position() answers the states diverged, fenced and slot_lost, and failed or retrying where nothing else helps."),
 				 errhint("See the view kafka.pipelines.")));
 	explain_position(d, &state, lsn);
-	tk_warn_of_subscription_gaps(d);
 	generation = tk_update_definition(d->pipeline_id,
 									  psprintf("enabled = true, resumes = resumes + 1, accept_resumes = resumes + 1, "
 											   "accept_lsn = '%X/%X', accept_timeline = %u", LSN_FORMAT_ARGS(lsn),

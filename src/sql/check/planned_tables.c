@@ -545,7 +545,7 @@ report_refused_writes(const TkPlannedPipeline *pipeline, const TkPlannedTable *t
 
 /* Adds what kafka.warnings would show of the table.  problems: of TkSubscriptionProblem. */
 static void
-report_findings(const TkPlannedPipeline *pipeline, const TkPlannedTable *table, const List *problems)
+report_findings(const TkPlannedPipeline *pipeline, const TkPlannedTable *table, const TkSubscriptionProblem *problem)
 {
 	const TkTableEntry *entry = table->sent->entry;
 	const char *generated = tk_list_uncopied_columns(entry->relid);
@@ -557,15 +557,10 @@ report_findings(const TkPlannedPipeline *pipeline, const TkPlannedTable *table, 
 									  tk_qualified_name(entry->relid), generated), TK_GENERATED_HINT);
 	foreach(lc, tk_list_findings(table->sent))
 		tk_report_table_warning(pipeline, table, ((TkWarning *) lfirst(lc))->reason, ((TkWarning *) lfirst(lc))->hint);
-	foreach(lc, problems)
-	{
-		const TkSubscriptionProblem *problem = lfirst(lc);
-
-		if ((entry->ignored_warnings & TK_WARNING_BIT(problem->kind)) == 0 &&
-			tk_problem_concerns(problem, entry->children ? tk_tables_below(list_make1_oid(entry->relid)) :
-								tk_leaves_of(entry->relid)))
-			tk_report_table_warning(pipeline, table, problem->reason, problem->hint);
-	}
+	if (problem != NULL && (entry->ignored_warnings & TK_WARNING_BIT(problem->kind)) == 0 &&
+		tk_problem_concerns(problem, entry->children ? tk_tables_below(list_make1_oid(entry->relid)) :
+							tk_leaves_of(entry->relid)))
+		tk_report_table_warning(pipeline, table, problem->reason, problem->hint);
 }
 
 /* A parent's review depends on which of its children are sent, so it comes when all tables are judged. */
@@ -573,12 +568,12 @@ static void
 review_tables(const TkPlannedPipeline *pipeline)
 {
 	List	   *relids = NIL;
-	List	   *problems;
+	const TkSubscriptionProblem *problem;
 	Privileged	saved;
 	ListCell   *lc;
 
 	tk_begin_privileged(&saved);
-	problems = tk_find_subscription_problems();
+	problem = tk_find_subscription_problem();
 	tk_end_privileged(&saved);
 	foreach(lc, pipeline->tables)
 		relids = lappend_oid(relids, ((const TkPlannedTable *) lfirst(lc))->sent->relid);
@@ -590,7 +585,7 @@ review_tables(const TkPlannedPipeline *pipeline)
 		CHECK_FOR_INTERRUPTS();
 		table->sent->planned = relids;
 		report_refused_writes(pipeline, table);
-		report_findings(pipeline, table, problems);
+		report_findings(pipeline, table, problem);
 	}
 }
 

@@ -8,7 +8,7 @@ use Exporter 'import';
 use File::Basename qw(dirname);
 use PostgreSQL::Test::Utils qw(slurp_file);
 
-our @EXPORT_OK = qw(read_page read_section read_resubscription);
+our @EXPORT_OK = qw(read_page read_section);
 
 sub read_page { return slurp_file(dirname(__FILE__) . "/../../../doc/$_[0].md"); }
 
@@ -20,16 +20,6 @@ sub read_section
 	my $level = length $marks;
 
 	return $rest =~ s/^#{1,$level} .*//msr;
-}
-
-# Returns the two statements by which a relay made by hand copies its tables again, and sees that it has done so.
-sub read_resubscription
-{
-	my $text = slurp_file(dirname(__FILE__) . '/../../../src/worker/README');
-	my @statements = $text =~ /^Copy the tables again\n.*?^    (CREATE SUBSCRIPTION .*?;)\s+(SELECT .*?;)/ms
-	  or die 'src/worker/README lacks "Copy the tables again"';
-
-	return map { "$_\n" } @statements;
 }
 
 1;
