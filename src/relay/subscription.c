@@ -12,7 +12,6 @@
 
 #include "relay/subscription.h"
 #include "relay/supply/old_rows.h"
-#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/pg_compat.h"
 #include "server/relayed/relay_copies.h"
@@ -20,13 +19,13 @@
 static ProcessUtility_hook_type previous_hook = NULL;
 
 /*
- * This also holds before an older catalog is updated.  Otherwise PostgreSQL would apply the relay's stream without the
- * tap, and confirm messages that nobody has followed.
+ * Before an older catalog is updated this raises an error, so that the apply worker waits.  Otherwise PostgreSQL would
+ * apply the relay's stream without the tap, and confirm messages that nobody has followed.
  */
 bool
 tk_is_own_subscription(const char *name)
 {
-	return tk_is_relay_subscription(name) && OidIsValid(tk_own_table("relay")) &&
+	return tk_is_relay_subscription(name) && OidIsValid(tk_lasting_table("relay")) &&
 		tk_find_row("relay", TK_CELLS(TK_CELL("name", tk_make_name(name + strlen(TK_RELAY_PREFIX))))) != NULL;
 }
 

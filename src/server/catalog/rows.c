@@ -27,7 +27,6 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
-#include "server/catalog/catalog.h"
 #include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 
@@ -212,12 +211,6 @@ scan_rows(const char *table, const TkCell *cells, bool all)
 	tk_end_scan(&scan);
 	table_close(rel, NoLock);
 	return rows;
-}
-
-bool
-tk_may_read_table(const char *table)
-{
-	return OidIsValid(tk_own_table(table)) && OidIsValid(tk_catalog_oid());
 }
 
 List *

@@ -47,12 +47,6 @@ typedef struct TkRow
 extern List *tk_find_rows(const char *table, const TkCell *keys);
 extern TkRow *tk_find_row(const char *table, const TkCell *keys);
 
-/*
- * Tells a caller without a pipeline whether it may read kafka.<table>.  Hooks also run without the extension, before
- * its update, and while its script or pg_upgrade creates the tables.
- */
-extern bool tk_may_read_table(const char *table);
-
 /* Returns all rows of a table of any version (members.h), which can only be read.  NIL if that version lacks the table. */
 extern List *tk_read_lasting_rows(const char *table);
 

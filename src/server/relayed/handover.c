@@ -18,6 +18,7 @@
 #include "utils/builtins.h"
 #include "utils/jsonb.h"
 
+#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/statement.h"
 #include "server/oids.h"
@@ -30,7 +31,7 @@ uint32		(*tk_relay_accepted_hook) (void) = NULL;
 static const TkRow *
 find_relay(void)
 {
-	return tk_may_read_table("relay") ? tk_find_row("relay", NULL) : NULL;
+	return OidIsValid(tk_own_table("relay")) ? tk_find_row("relay", NULL) : NULL;
 }
 
 bool

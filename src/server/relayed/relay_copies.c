@@ -16,6 +16,7 @@
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
+#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/statement.h"
 #include "server/relayed/relay_copies.h"
@@ -26,7 +27,7 @@ void		(*tk_relay_verify_hook) (Oid table) = NULL;
 static const TkRow *
 find_copy(Oid relid)
 {
-	if (!tk_may_read_table("relay_table"))
+	if (!OidIsValid(tk_own_table("relay_table")))
 		return NULL;
 	return tk_find_row("relay_table", TK_CELLS(TK_CELL("table", ObjectIdGetDatum(relid))));
 }
@@ -248,7 +249,7 @@ tk_is_relay_mending(void)
 bool
 tk_has_relay(void)
 {
-	return tk_may_read_table("relay") && tk_find_row("relay", NULL) != NULL;
+	return OidIsValid(tk_own_table("relay")) && tk_find_row("relay", NULL) != NULL;
 }
 
 void

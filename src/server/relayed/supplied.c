@@ -18,6 +18,7 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/catalog.h"
+#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/warning_kinds.h"
 #include "server/relayed/relay_copies.h"
@@ -34,7 +35,7 @@ void		(*tk_supply_wanted_hook) (void) = NULL;
 static const TkRow *
 find_copy(Oid relid)
 {
-	return tk_may_read_table("relay_table") ? tk_find_row("relay_table", TK_CELLS(OF_TABLE(relid))) : NULL;
+	return OidIsValid(tk_own_table("relay_table")) ? tk_find_row("relay_table", TK_CELLS(OF_TABLE(relid))) : NULL;
 }
 
 static const TkRow *
@@ -48,7 +49,7 @@ find_supplied(Oid relid)
 bool
 tk_has_supplied_tables(void)
 {
-	return tk_may_read_table("relay_table") &&
+	return OidIsValid(tk_own_table("relay_table")) &&
 		tk_find_row("relay_table", TK_CELLS(TK_CELL("is_supplied", BoolGetDatum(true)))) != NULL;
 }
 

@@ -721,7 +721,7 @@ look_after_subscriptions(int64 now)
 	{
 		const TkPipelineEntry *entry = &tk_shared->entries[i];
 
-		if (!entry->in_use || entry->gone || entry->subscriptions.nworkers == 0)
+		if (!entry->in_use || entry->gone || !OidIsValid(entry->subscriptions.worker.subscription))
 			continue;
 		any = true;
 		if (now >= due_us)
@@ -869,7 +869,7 @@ tk_scout_main(Datum arg)
 	if (!RecoveryInProgress())
 	{
 		tk_transaction_begin();
-		tk_take_over_upgraded(WARNING);
+		tk_take_over_upgraded();
 		tk_forget_drained();
 		tk_transaction_commit();
 	}

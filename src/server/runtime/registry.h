@@ -140,8 +140,7 @@ typedef struct TkApplyWorker
 
 typedef struct TkSubscriptionWatch
 {
-	int			nworkers;		/* 0 = the database has no relay, and needs no regular scout */
-	TkApplyWorker worker;
+	TkApplyWorker worker;		/* without a subscription the database needs no regular scout */
 	int64		looked_us;
 	bool		stopped;		/* a table has the warning subscription_stopped */
 	char		reason[TK_REASON_MAX];	/* "" = no problem concerns the pipeline's tables */

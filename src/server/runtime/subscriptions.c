@@ -105,7 +105,6 @@ compare_with_last_look(SubscriptionLook *s, TkSubscriptionWatch *watch)
 
 	if (spaced)
 		watch->looked_us = tk_now_us();
-	watch->nworkers = s != NULL;
 	if (s == NULL)
 	{
 		watch->worker.subscription = InvalidOid;

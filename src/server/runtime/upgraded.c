@@ -101,7 +101,7 @@ take_over(int32 pipeline_id, Datum system_identifier)
 }
 
 void
-tk_take_over_upgraded(int elevel)
+tk_take_over_upgraded(void)
 {
 	static TkStatement find = {
 		"SELECT pipeline_id FROM kafka.pipeline_state WHERE database_oid = $1 AND system_identifier <> $2::numeric "

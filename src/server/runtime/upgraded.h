@@ -10,11 +10,10 @@
 /*
  * Lets this server take over the pipelines that pg_upgrade has brought, and
  * stops them in the state "upgraded".  There may be none.  To be called in a
- * transaction with SPI, as superuser.  elevel: for the message that this is not
- * possible yet.  Each call hides the extension's tables from logical decoding,
+ * transaction with SPI, as superuser.  Each call hides the extension's tables from logical decoding,
  * so a scout calls this function before it writes anything.
  */
-extern void tk_take_over_upgraded(int elevel);
+extern void tk_take_over_upgraded(void);
 
 /*
  * The server is being shut down, and Kafka has all that the pipeline's database has committed.  So pg_upgrade can lose

@@ -607,7 +607,7 @@ tk_resume(PG_FUNCTION_ARGS)
 
 	/* The update locks the row, so if two sessions resume a clone, only one creates its state. */
 	tk_begin_privileged(&saved);
-	tk_take_over_upgraded(ERROR);	/* the scout may not have been here yet */
+	tk_take_over_upgraded();	/* the scout may not have been here yet */
 	generation = tk_update_definition(d->pipeline_id, "enabled = true, resumes = resumes + 1", false);
 	d = tk_definition_by_id(d->pipeline_id);
 	tk_state_load(d, &state);

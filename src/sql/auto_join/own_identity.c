@@ -34,6 +34,7 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
+#include "server/catalog/members.h"
 #include "server/oids.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
@@ -66,7 +67,7 @@ tk_is_own_identity(Relation table)
 {
 	List	   *settings = NIL;
 
-	if (table->rd_rel->relreplident != REPLICA_IDENTITY_DEFAULT && tk_may_read_table(SETTINGS))
+	if (table->rd_rel->relreplident != REPLICA_IDENTITY_DEFAULT && OidIsValid(tk_own_table(SETTINGS)))
 		settings = find_settings(RelationGetRelid(table));
 	return settings != NIL && has_kind_of(linitial(settings), table);
 }

@@ -31,7 +31,7 @@
 
 #include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
-#include "server/catalog/rows.h"
+#include "server/catalog/members.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/relayed/handover.h"
@@ -66,7 +66,7 @@ note_table(TkNoteKind kind, Oid relid)
 static bool
 is_watching(void)
 {
-	return tk_shared != NULL && !IsBinaryUpgrade && tk_may_read_table("warning");
+	return tk_shared != NULL && !IsBinaryUpgrade && OidIsValid(tk_own_table("warning"));
 }
 
 static bool
