@@ -1,6 +1,5 @@
-# Updates relays that the binaries of 1.4 to 1.7 have made. Before and after ALTER EXTENSION UPDATE nothing is lost,
-# repeated, compared or copied again. "make updates" and "test/run/releases relay" build those binaries and run this
-# file.
+# Updates relays that the binaries of 1.4 to 1.8 have made. Nothing is lost, repeated, compared or copied again.
+# "make updates" and "test/run/releases relay" build those binaries and run this file.
 use strict;
 use warnings;
 
@@ -23,7 +22,7 @@ plan skip_all => 'run by "make updates"' unless $ENV{TK_RELEASES};
 
 my $docker      = abs_path(dirname(__FILE__) . '/../../../docker');
 my $load_script = PostgreSQL::Test::Utils::tempdir() . '/load.sql';
-my $update      = 'ALTER EXTENSION transactional_kafka UPDATE';
+my ($current)   = slurp_file("$docker/../src/server/version.h") =~ /TK_VERSION "(.*)"/;
 
 # A comparison raises "doubts", and a copy changes the file.
 my $list_copies = <<'SQL';
@@ -79,7 +78,9 @@ sub start_servers
 sub start_new_binaries
 {
 	$relay->append_conf('postgresql.conf', slurp_file("$ENV{TK_STAGE}.conf"));
-	return $relay->start;
+	$relay->start;
+	wait_until { extension_version($relay) eq $current } 'the update of the catalog';
+	return;
 }
 
 sub run_image_script
@@ -111,7 +112,7 @@ sub is_still_old
 sub await_new_source
 {
 	wait_until { read_source_version() !~ /^(\Q$version\E)?$/ } 'the new objects at the source';
-	return is(read_source_version(), '1.8', 'the source is updated');
+	return is(read_source_version(), $current, 'the source is updated');
 }
 
 # A process reports its reads at the latest when it ends, so the relay must be stopped.
@@ -182,10 +183,10 @@ sub has_each_change_once
 	return $count;
 }
 
-# The two functions get the options of the pipeline.
+# The two functions get the options of the pipeline. The second one runs when the new binaries have started.
 sub update_running_relay
 {
-	my ($create, $update_catalog) = @_;
+	my ($create, $after_start) = @_;
 	my %options = (include => '.*', topic_partitions => 1, tables => {
 			ledger => { mask  => { card => 'omit' } },
 			outbox => { route => 'outbox', outbox => { topic => "$name.events" } } });
@@ -202,17 +203,11 @@ sub update_running_relay
 	migrate("backlog_$_") foreach 1, 2;
 
 	my $log_start = -s $relay->logfile;
-	start_new_binaries();
-	catch_up($relay);
-	migrate('old_catalog');
-	has_each_change_once('with the new binaries', $copies);
-	is_still_old();
-
 	my $load = IPC::Run::start([ qw(pgbench -n -R 100 -T 3600 -f), $load_script, $source->connstr('postgres') ],
 		'>&', \my $output);
+	start_new_binaries();
+	$after_start->(\%options);
 	await_progress();
-	migrate('before_update');
-	$update_catalog->(\%options);
 	migrate('after_update');
 	await_new_source();
 	migrate('new_source');
@@ -240,7 +235,7 @@ subtest 'by SQL' => sub {
 	start_servers('updated_sql', '1.4');
 	update_running_relay(
 		sub { create_relay($relay, $name, $source); create_pipeline($relay, $name, options => $_[0]) },
-		sub { is(try_sql($relay, $update), '', 'the update has no message') });
+		sub { });
 };
 
 subtest "by the image's scripts" => sub {
@@ -264,26 +259,38 @@ sub prepare_own_role
 	return "CALL kafka.create_relay('$name', " . quote(address_of($source) . ' user=relay') . ')';
 }
 
+# The relay goes on with the objects of 1.8. With older ones it applies nothing until the script has run.
 sub run_awaited_script
 {
-	my ($meanwhile) = @_;
-	my $hint = relay_becomes($relay, qr/^running\|.*needs the administrator/, 'the relay asks for the script');
+	my $goes_on = $version ge '1.8';
+	my $hint    = relay_becomes($relay, $goes_on ? qr/^running\|.*needs the administrator/ : qr/^failed\|.*older than/,
+		'the relay asks for the script');
+	my $applied = query($relay, 'SELECT n FROM counter');
 
-	$meanwhile->();
+	migrate('old_source');
+	if ($goes_on)
+	{
+		await_progress();
+		is(read_source_version(), $version, 'the relay works with the older objects');
+	}
+	else
+	{
+		my $refusals = logged($relay, qr/ERROR: .*at the source are older than/);
+
+		wait_until { logged($relay, qr/ERROR: .*at the source are older than/) > $refusals + 1 } 'further attempts';
+		is(query($relay, 'SELECT n FROM counter'), $applied, 'the relay waits meanwhile');
+	}
 	run_script_hint($relay, $source, $hint);
 	return relay_becomes($relay, qr/^running\|\|/, 'the script ends that request');
 }
 
-foreach my $released (qw(1.5 1.6 1.7))
+foreach my $released (qw(1.5 1.6 1.7 1.8))
 {
 	subtest "a relay of $released with a role of its own" => sub {
 		start_servers('updated_role_' . $released =~ tr/./_/r, $released);
 		update_running_relay(
 			sub { query($relay, prepare_own_role()); create_pipeline($relay, $name, options => $_[0]) },
-			sub {
-				query($relay, $update);
-				run_awaited_script(sub { migrate('old_source'); await_progress() });
-			});
+			\&run_awaited_script);
 	};
 }
 
@@ -367,7 +374,7 @@ sub adopt_with_new_binaries
 
 sub call_as_administrator { return "CALL kafka.create_relay('$name', " . quote(address_of($source)) . ')'; }
 
-foreach my $released (qw(1.6 1.7))
+foreach my $released (qw(1.6 1.7 1.8))
 {
 	my $tag = $released =~ tr/./_/r;
 
@@ -380,10 +387,15 @@ foreach my $released (qw(1.6 1.7))
 
 	subtest "a lost relay of $released with a role of its own" => sub {
 		start_servers("lost_role_$tag", $released);
-		replace_lost_relay(prepare_own_role(), \&adopt_with_new_binaries);
-		is(read_source_version(), $released, 'the adoption has not needed the administrator');
-		run_awaited_script(\&work);
-		await_new_source();
+		replace_lost_relay(prepare_own_role(), sub {
+			$relay = new_relay("${name}_successor");
+			run_script_hint($relay, $source, try_sql($relay, $_[0])) if $released lt '1.8';
+			unlike(try_sql($relay, $_[0]), qr/ERROR|WARNING/, 'a relay of this version adopts the slot');
+		});
+		is(read_source_version(), $released lt '1.8' ? $current : $released,
+			'only objects before 1.8 have needed the administrator');
+		prepare_source($relay, $source, "'$name'");
+		work();
 		catch_up($relay);
 		is_deeply([ map { $_->{payload} } consume("$name.events") ], [ 1 .. query($source, 'SELECT n FROM counter') ],
 			'the events go on with the new objects');
@@ -399,7 +411,6 @@ foreach my $released (qw(1.6 1.7))
 			  foreach qw(relay_heir relay_lost_note);
 			$relay->stop;
 			start_new_binaries();
-			query($relay, $update);
 		});
 		await_new_source();
 		$_->stop foreach $relay, $source;
@@ -487,17 +498,10 @@ SQL
 
 	start_new_binaries();
 	states_become($settled, 'the new binaries finish the comparisons and the copy');
-	catch_up($relay);
-	topic_becomes(changed => '{"id":1,"v":-1}');
-	topic_becomes(filled  => '{"id":1,"v":1}');
-	is_still_old();
-
-	query($relay, $update);
 	await_new_source();
 	query($source, "INSERT INTO $_ VALUES (2)") foreach qw(changed equal filled lapsed unsent);
 	catch_up($relay);
 	settle($relay, $name);
-	states_become($settled, 'the update changes no state');
 	topic_becomes(changed => '{"id":1,"v":-1}', '{"id":2,"v":null}');
 	topic_becomes(filled  => '{"id":1,"v":1}',  '{"id":2,"v":null}');
 	is_deeply([ values_of('op', consume("$name.public.equal")) ], [qw(r c)], 'an equal table is not sent again');
@@ -551,7 +555,7 @@ sub list_streamed
 }
 
 # Version 1.5 has written each change of a copy in doubt on a stand-in row. One pipeline sends that WAL under 1.5, one
-# on the old catalog, and one after the update. Locks at the source keep "large" and "late" in doubt.
+# while the relay waits for the script, and one after it. Locks at the source keep "large" and "late" in doubt.
 subtest 'copies that 1.5 leaves in doubt, and their unsent changes' => sub {
 	my @doubted = qw(early whole late);
 	my @tables  = (@doubted, 'large');
@@ -600,16 +604,12 @@ SQL
 	start_new_binaries();
 	set_failpoint($relay, '');
 	$resume->("${name}_old", 'the new library makes the same records of that WAL');
-	states_become('early streaming, large copying, late comparing, whole streaming', '... and settles doubts');
-	copy_one_range($locker, '... and goes on with the copy');
-	is_still_old();
-
-	query($relay, $update);
-	$resume->("${name}_new", 'the records are the same after the update');
-	copy_one_range($locker, '... and the copy goes on with the old objects at the source');
-	prepare_source($relay, $source, "'$name'");
+	run_script_hint($relay, $source, relay_becomes($relay, qr/^failed\|.*older than/, 'the relay waits'));
+	states_become('early streaming, large copying, late comparing, whole streaming', 'the relay settles doubts');
+	copy_one_range($locker, 'the copy goes on');
+	$resume->("${name}_new", 'the records are the same after the script');
 	$_->('COMMIT') foreach $locker, $late_locker;
-	has_copies($relay, $source, '... and ends with the new ones');
+	has_copies($relay, $source, 'the copy ends');
 
 	wait_until { !query($relay, 'SELECT count(*) FROM kafka.warnings') }
 	sub { 'the repairs of ' . query($relay, 'SELECT pipeline, "table", kind, auto_repair FROM kafka.warnings') };
@@ -624,8 +624,7 @@ SQL
 	$_->stop foreach $relay, $source;
 };
 
-# max_read_rate keeps the snapshot of "large" from ending. That snapshot goes on under the release, on the old catalog,
-# and after the update.
+# max_read_rate keeps the snapshot of "large" from ending. That snapshot goes on under the release, and after the update.
 sub update_amid_snapshot
 {
 	my ($released) = @_;
@@ -679,8 +678,6 @@ SQL
 
 	start_new_binaries();
 	$goes_on->('the new library goes on with the snapshot');
-	is_still_old();
-	query($relay, $update);
 	await_new_source();
 	$goes_on->('the snapshot goes on after the update');
 	set_read_rate($relay, 0);
@@ -703,7 +700,7 @@ SQL
 	return;
 }
 
-subtest "a relay of $_ that stores nothing, amid a snapshot" => \&update_amid_snapshot, $_ foreach qw(1.6 1.7);
+subtest "a relay of $_ that stores nothing, amid a snapshot" => \&update_amid_snapshot, $_ foreach qw(1.6 1.7 1.8);
 
 subtest 'a relay of 1.7 with "store": "auto" that has released its source' => sub {
 	my $list_modes = 'SELECT "table", is_automatic, is_stored, source_bytes FROM kafka.relay_table ORDER BY 1';
@@ -719,7 +716,6 @@ subtest 'a relay of 1.7 with "store": "auto" that has released its source' => su
 	query($relay, "CALL kafka.release_source('$name')");
 	$relay->stop;
 	start_new_binaries();
-	query($relay, $update);
 	query($relay, "CALL kafka.resync_relay('$name', unchanged => true)");
 	query($source, 'INSERT INTO keyed VALUES (2); INSERT INTO keyless VALUES (2)');
 	catch_up($relay);
@@ -754,7 +750,6 @@ SQL
 	wait_until { query($relay, q(SELECT to_regclass('after_message'))) } 'the table after the message';
 	$relay->stop;
 	start_new_binaries();
-	query($relay, $update);
 	topic_becomes(maps => '{"id":1,"list":["a","b"]}');
 	query($relay,  "CALL kafka.resume('${name}_late')");
 	query($source, q(SELECT pg_logical_emit_message(true, 'app', 'new')));
@@ -764,13 +759,29 @@ SQL
 	$_->stop foreach $relay, $source;
 };
 
-# A container of 1.7 applies a file, and $interrupt ends it. The image of this version then starts with the same file.
+# Leaves a change in the relay's WAL that the pipeline has not sent.
+sub hold_in_volume
+{
+	my ($sql) = @_;
+
+	query($relay,  "CALL kafka.pause('$name')");
+	query($source, $sql);
+	my $position = query($source, 'SELECT pg_current_wal_lsn()');
+	wait_until { query($relay, "SELECT bool_and(remote_lsn >= '$position') FROM pg_replication_origin_status") eq 't' }
+	'the relay to apply the change';
+	return;
+}
+
+# A released container applies a file, and $interrupt ends it while the slot and the volume have a backlog. The image of
+# this version then starts with the same file. With a role, the released container's script has prepared the source.
 sub update_container
 {
-	($name, my $interrupt) = @_;
-	require_release('1.7');
+	my ($released, $interrupt, $role) = @_;
+	require_release($released);
+	$name = join '_', $interrupt, $released =~ tr/./_/r, $role // ();
 	$source = new_source("${name}_source");
-	my $container = Container->new($name, { URL => address_of($source), BROKERS => broker(), KEY => 'k' x 32 });
+	my $url       = address_of($source) . ($role ? " user=$role" : '');
+	my $container = Container->new($name, { URL => $url, BROKERS => broker(), KEY => 'k' x 32 });
 	my $insert    = q(INSERT INTO orders DEFAULT VALUES; SELECT pg_logical_emit_message(true, 'app', ''));
 	my $list_rows = sub { [ map { value($_) } consume("$_[0].public.orders") ] };
 
@@ -780,7 +791,7 @@ CREATE TABLE orders (id serial PRIMARY KEY, card text DEFAULT '4111', email text
 CREATE TABLE secrets (id int PRIMARY KEY);
 INSERT INTO orders DEFAULT VALUES;
 SQL
-	$container->write_file(<<"END");
+	my $file = <<"END";
 name: $name
 source:
   url: \${URL}
@@ -803,32 +814,41 @@ pipelines:
     exclude: public[.]secrets
     column_rules: [{pattern: '.*[.](card|email)', mask: omit}]
 END
+	$container->write_file($file);
 	$container->choose_release($version);
+	if ($role)
+	{
+		local $ENV{TK_STAGE} = $container->{release};
+		query($source, "CREATE ROLE $role LOGIN REPLICATION");
+		$container->prepare_source($source, $file, $role);
+	}
 	$container->start;
-	$container->log_shows(qr/agree with the file/, '1.7 applies the file');
+	$container->log_shows(qr/agree with the file/, "$version applies the file");
 	catch_up($relay);
 	query($source, $insert);
 	catch_up($relay);
 	await_notes($source);
 	is_still_old();
+	hold_in_volume($insert);
 	$container->$interrupt;
 	query($source, $insert);
 
 	$container->choose_release();
 	$container->start;
 	$container->log_shows(qr/agree with the file/, 'this version needs no permission for the same file');
-	await_new_source();
+	await_new_source() unless $role;
+	query($relay, "CALL kafka.resume('$name')") if $interrupt eq 'kill_all';
 	query($source, $insert);
 	catch_up($relay);
-	is(extension_version($relay), '1.8', 'the catalog is that of this version');
+	is(extension_version($relay), $current, 'the catalog is that of this version');
 	my ($all, $new) = map { $list_rows->($_) } $name, "${name}_new";
 	my $hash = $all->[0]{after}{email};
-	like($hash, qr/^[0-9a-f]{32,}$/, '1.7 has hashed the column');
+	like($hash, qr/^[0-9a-f]{32,}$/, "$version has hashed the column");
 	is_deeply([ map { [ @$_{qw(op after)}, $_->{source}{version} ] } @$all ],
-		[ map { [ $_ == 1 ? 'r' : 'c', { id => $_, email => $hash }, $_ < 3 ? $version : '1.8' ] } 1 .. 4 ],
+		[ map { [ $_ == 1 ? 'r' : 'c', { id => $_, email => $hash }, $_ < 3 ? $version : $current ] } 1 .. 5 ],
 		'each row has come once, with the same masks');
-	is_deeply([ map { $_->{after} } @$new ], [ map { { id => $_ } } 2 .. 4 ], 'a pipeline without a snapshot gets none');
-	is(scalar(() = consume("$name.message")), 3, 'each message has come once');
+	is_deeply([ map { $_->{after} } @$new ], [ map { { id => $_ } } 2 .. 5 ], 'a pipeline without a snapshot gets none');
+	is(scalar(() = consume("$name.message")), 4, 'each message has come once');
 	is(query($relay, 'SELECT DISTINCT "table" FROM kafka.pipeline_tables'), 'orders', 'the excluded table stays out');
 	is(query($relay, 'SELECT kind, reason FROM kafka.warnings'), '', 'there is no warning');
 	like($container->run_script(['plan']), qr/^0: /, 'the plan has no change');
@@ -837,8 +857,77 @@ END
 	return $source->stop;
 }
 
-subtest 'the volume of a container of 1.7 with a file' => \&update_container, 'kept_volume', 'kill_all';
-subtest 'a lost container of 1.7 with a file'          => \&update_container, 'lost_volume', 'lose_volume';
+foreach my $released (qw(1.7 1.8))
+{
+	subtest "the volume of a container of $released with a file" => \&update_container, $released, 'kill_all';
+	subtest "a lost container of $released with a file"          => \&update_container, $released, 'lose_volume';
+}
+subtest "a source that a container of 1.8 has prepared: $_" => \&update_container, '1.8', $_, 'reader'
+  foreach qw(kill_all lose_volume);
+
+# By variables, 1.8 has stored all tables, has confirmed what its disk had, and has repaired no topic. So the key of the
+# truncated table must stay, and only a volume that is kept can have a backlog.
+sub update_container_by_variables
+{
+	my ($interrupt) = @_;
+	require_release('1.8');
+	$name   = "variables_$interrupt";
+	$source = new_source("${name}_source");
+	my %options = (topic_partitions => 1, exclude => 'public[.]secrets',
+		column_rules => [ { pattern => '.*[.]card', mask => 'omit' } ]);
+	my $container = Container->new($name, { RELAY_NAME => $name, RELAY_SOURCE => address_of($source),
+		RELAY_BROKERS => broker(), RELAY_INCLUDE => 'public[.].*', RELAY_OPTIONS => JSON::PP::encode_json(\%options) });
+	my $insert = 'INSERT INTO orders DEFAULT VALUES';
+	my $is_kept = $interrupt eq 'kill_all';
+
+	$relay = $container->{node};
+	query($source, <<"SQL");
+CREATE TABLE orders (id serial PRIMARY KEY, card text DEFAULT '4111');
+CREATE TABLE secrets AS SELECT 1 AS id;
+CREATE TABLE emptied AS SELECT 1 AS id;
+ALTER TABLE secrets ADD PRIMARY KEY (id);
+ALTER TABLE emptied ADD PRIMARY KEY (id);
+$insert;
+SQL
+	$container->choose_release($version);
+	$container->start;
+	$container->health_becomes(qr/^0: /, '1.8 applies the variables');
+	catch_up($relay);
+	query($source, "$insert; TRUNCATE emptied");
+	catch_up($relay);
+	await_notes($source);
+	is_still_old();
+	my ($copies, @emptied) = (query($relay, $list_copies), list_changes("$name.public.emptied"));
+	hold_in_volume($insert) if $is_kept;
+	$container->$interrupt;
+	query($source, $insert);
+
+	$container->choose_release();
+	$container->start;
+	$container->log_shows(qr/agree with the/, 'this version needs no permission for the same variables');
+	await_new_source();
+	query($relay, "CALL kafka.resume('$name')") if $is_kept;
+	query($source, $insert);
+	catch_up($relay);
+	is(extension_version($relay), $current, 'the catalog is that of this version');
+	is_deeply([ map { [ @{ value($_) }{qw(op after)} ] } consume("$name.public.orders") ],
+		[ map { [ $_ == 1 ? 'r' : 'c', { id => $_ } ] } 1 .. ($is_kept ? 5 : 4) ],
+		'each row has come once, without the hidden column');
+	is_deeply([ list_changes("$name.public.emptied") ], \@emptied, 'the key of the truncated table stays');
+	is(query($relay, q(SELECT options ->> 'auto_repair' FROM kafka.pipelines)), 'off', 'no repair will delete that key');
+	is(query($relay, 'SELECT "table"::text FROM kafka.pipeline_tables ORDER BY 1'), "emptied\norders",
+		'the excluded table stays out');
+	has_copies($relay, $source, 'the relay still stores its tables');
+	is(query($relay, $list_copies), $copies, 'no copy was in doubt or rewritten') if $is_kept;
+	is(query($relay, 'SELECT "table", kind FROM kafka.warnings'), 'emptied|truncated', 'there is no new warning');
+	like($container->run_script(['plan']), qr/^0: /, 'the plan has no change');
+	$container->health_becomes(qr/^0: healthy/, 'the container is healthy');
+	$container->kill_all;
+	return $source->stop;
+}
+
+subtest 'the volume of a container of 1.8 with variables' => \&update_container_by_variables, 'kill_all';
+subtest 'a lost container of 1.8 with variables'          => \&update_container_by_variables, 'lose_volume';
 
 # The administrator's script overwrites the patterns of a prepared source, and the notes of 1.7 lack them.
 sub change_lost_container
@@ -861,10 +950,10 @@ pipelines:
     topic_partitions: 1
 END
 	my $start = sub {
-		my ($text, %o) = @_;
+		my ($text) = @_;
 
 		$container->write_file($text);
-		if ($role && !$o{keeps_objects})
+		if ($role)
 		{
 			local $ENV{TK_STAGE} = $container->{release} || $ENV{TK_STAGE};
 			my (undef, $sql) = $container->run_apart([ 'prepare', $role, Container::list_stage_settings() ]);
@@ -892,11 +981,10 @@ SQL
 
 	$container->choose_release();
 	$file .= "    column_rules: [{pattern: '.*[.]email', mask: omit}]\n";
-	$start->($file, keeps_objects => 1);
+	$start->($file);
 	$container->log_shows(qr/DETAIL: [^\n]*had no option "column_rules"\nHINT/,
 		'a new rule needs a code, and a table that was created since needs none');
 	my ($code) = $container->read_log =~ /"allow: \[(.*?)\]"/;
-	is(read_source_version(), $role ? '1.7' : '1.8', 'only the administrator updates the objects at the source');
 	$container->lose_volume;
 	$start->("allow: [$code]\n" . $file =~ s/^  exclude.*\n//mr);
 	$container->log_shows($role ? qr/table public.secrets would be sent/ : qr/"exclude" no longer has/,
@@ -927,7 +1015,6 @@ subtest 'a source that gives PUBLIC no right on the functions of 1.5' => sub {
 	states_become('t not_copied', "1.5 can't copy a table");
 	$relay->stop;
 	start_new_binaries();
-	query($relay, $update);
 	states_become('t streaming', 'the update suffices');
 	has_copies($relay, $source, '... for its rows');
 	$_->stop foreach $relay, $source;
@@ -937,44 +1024,9 @@ subtest 'a source that gives PUBLIC no right on the functions of 1.5' => sub {
 	like(try_sql($relay, $create), qr/permission denied for function/, "1.5 can't create a relay with its own role");
 	$relay->stop;
 	start_new_binaries();
-	query($relay, $update);
 	run_script_hint($relay, $source, try_sql($relay, $create));
 	query($relay, $create);
 	has_copies($relay, $source, 'after the update the hint helps');
-	$_->stop foreach $relay, $source;
-};
-
-sub use_calls
-{
-	my ($column) = @_;
-
-	is(query($relay, 'SELECT "table" FROM kafka.relay_tables'), 'one', 'the relay has one table');
-	query($relay, "CALL kafka.alter_relay('$name', include => '.*')");
-	has_copies($relay, $source, 'alter_relay() adds the other one');
-	query($relay, "CALL kafka.resync_relay('$name')");
-	query($source, "ALTER TABLE one ADD $column int; UPDATE one SET $column = 1");
-	has_copies($relay, $source, 'a migration arrives after resync_relay()');
-	is(extension_version($relay) . '|' . read_source_version(), '1.4|1.4',
-		"the new objects have the catalog's version");
-	query($relay, "CALL kafka.drop_relay('$name')");
-	return is(list_leftovers($source), '', 'drop_relay() leaves nothing at the source');
-}
-
-subtest 'the calls of the new library on the catalog of 1.4' => sub {
-	start_servers('updated_calls', '1.4');
-	query($source, "CREATE TABLE $_ (id int PRIMARY KEY); INSERT INTO $_ VALUES (1)") foreach qw(one two);
-	create_relay($relay, $name, $source, q('public\.one'));
-	$relay->stop;
-	start_new_binaries();
-	use_calls('of_old_relay');
-	create_relay($relay, $name, $source, q('public\.one'));
-	use_calls('of_new_relay');
-
-	create_relay($relay, $name, $source);
-	query($relay, $update);
-	await_new_source();
-	query($source, 'ALTER TABLE two ADD v int; UPDATE two SET v = 1');
-	has_copies($relay, $source, 'a relay that the new library has created there can be updated');
 	$_->stop foreach $relay, $source;
 };
 
