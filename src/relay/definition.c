@@ -23,15 +23,12 @@ TkRelay *
 tk_make_relay(const char *name)
 {
 	TkRelay    *relay = palloc0(sizeof(TkRelay));
-	const char *version = tk_text_at(tk_relay_query("SELECT extversion FROM pg_extension "
-													"WHERE extname = 'transactional_kafka'", TK_NO_ARGS), 0, 0);
 
 	relay->name = name;
 	relay->prefix = psprintf(TK_RELAY_PREFIX "%s", name);
 	relay->include = ".*";
 	relay->keeps_notes = true;
 	relay->options = TK_RELAY_DEFAULT_OPTIONS;
-	relay->version = strverscmp(version, TK_VERSION) < 0 ? version : TK_VERSION;
 	return relay;
 }
 

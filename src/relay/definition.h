@@ -28,7 +28,6 @@ typedef struct TkRelay
 	const char *options;		/* those that the source knows too, as JSON with the defaults */
 	const char *store;			/* that option as JSON, if a call has given it */
 	const char *role;			/* with which it logs in at the source; NULL: that is the administrator */
-	const char *version;		/* for its objects at the source: the catalog's, unless the library is older */
 	bool		created;
 	bool		keeps_notes;	/* the catalog has version 1.6 or later */
 	bool		confirms_kafka;

@@ -104,7 +104,7 @@ find_applied(const TkRelay *relay)
 									 TK_ARGS(psprintf("%u", relay->subscription))), 0, 0);
 }
 
-/* Writes the notes to the source, unless they are unchanged or the source's objects are too old to keep notes. */
+/* Writes the notes to the source, unless they are unchanged. */
 static bool
 write_notes(void *arg)
 {
@@ -112,7 +112,7 @@ write_notes(void *arg)
 	const char *present = tk_text_at(tk_relay_query("SELECT kafka.relay_stamp_notes()", TK_NO_ARGS), 0, 0);
 	const char *notes;
 
-	if (strcmp(present, stamp) == 0 || !tk_has_source_function(tk_control, relay, "keep_notes"))
+	if (strcmp(present, stamp) == 0)
 		return true;
 	notes = tk_text_at(tk_relay_query("SELECT json_agg(n) FROM kafka.relay_list_notes() n", TK_NO_ARGS), 0, 0);
 	if (!tk_bool_at(tk_ask_source(tk_control, relay, "SELECT kafka_relay_NAME.keep_notes($1, $2)",

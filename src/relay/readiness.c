@@ -130,7 +130,7 @@ try_event_trigger(void *arg)
 static bool
 has_claimed_objects(TkSource *source, const TkRelay *relay)
 {
-	return tk_has_source_function(source, relay, "beat") &&
+	return tk_read_source_version(source, relay) != NULL &&
 		tk_ask_source(source, relay, "SELECT FROM kafka_relay_NAME.heartbeat WHERE NOT EXISTS ("
 					  "SELECT FROM pg_replication_slots WHERE slot_name = 'kafka_relay_NAME' "
 					  "AND database <> current_database())", TK_NO_ARGS).nrows > 0;
@@ -180,7 +180,7 @@ tk_relay_list_source(PG_FUNCTION_ARGS)
 	source = connect_as_given(fcinfo);
 	if (!PG_GETARG_BOOL(3) || !has_claimed_objects(source, relay))
 		sql = LIST_SOURCE("'[]'::jsonb", "NULL");
-	else if (tk_has_source_function(source, relay, "settings"))
+	else if (tk_has_source_settings(tk_read_source_version(source, relay)))
 		sql = LIST_SOURCE(LIST_NOTES, "kafka_relay_NAME.settings()");
 	else
 		sql = LIST_SOURCE(LIST_NOTES, "NULL");
@@ -214,7 +214,7 @@ static bool
 check_name_is_free(TkSource *source, TkRelay *relay)
 {
 	bool		may_adopt = relay->adopts;
-	bool		is_prepared = tk_has_source_function(source, relay, "reader") &&
+	bool		is_prepared = tk_has_source_settings(tk_read_source_version(source, relay)) &&
 	tk_ask_source(source, relay, "SELECT WHERE kafka_relay_NAME.reader() IS NOT NULL", TK_NO_ARGS).nrows > 0;
 	TkTextRows	found = tk_ask_source(source, relay, is_prepared ? FIND_NAMESAKES("kafka_relay_NAME.heartbeat") :
 									  FIND_NAMESAKES("pg_namespace WHERE nspname = 'kafka_relay_NAME'"), TK_NO_ARGS);
@@ -364,11 +364,9 @@ tk_check_source(TkRelay *relay)
 void
 tk_check_table_owners(TkSource *source, const TkRelay *relay)
 {
-	const char *grant = NULL;
+	const char *grant = tk_text_at(tk_ask_source(source, relay, "SELECT kafka_relay_NAME.propose_temporary("
+												 "ARRAY(SELECT kafka_relay_NAME.list_published()))", TK_NO_ARGS), 0, 0);
 
-	if (tk_has_source_function(source, relay, "propose_temporary"))
-		grant = tk_text_at(tk_ask_source(source, relay, "SELECT kafka_relay_NAME.propose_temporary("
-										 "ARRAY(SELECT kafka_relay_NAME.list_published()))", TK_NO_ARGS), 0, 0);
 	if (grant != NULL)
 		ereport(WARNING,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),

@@ -16,6 +16,7 @@
 #include "relay/source.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/process.h"
+#include "server/version.h"
 
 #define PLACEHOLDER "kafka_relay_NAME"
 
@@ -51,9 +52,11 @@
 	"SELECT current_user WHERE NOT coalesce((SELECT pg_has_role(nspowner, 'USAGE') FROM pg_namespace " \
 	"WHERE nspname = 'kafka_relay_NAME'), has_database_privilege(current_database(), 'CREATE'))"
 
-#define FIND_FUNCTION \
-	"SELECT has_schema_privilege(pronamespace, 'USAGE') AND has_function_privilege(oid, 'EXECUTE'), current_user " \
-	"FROM pg_proc WHERE pronamespace = to_regnamespace($1) AND proname = $2"
+/* The objects of each version have the function beat(). */
+#define FIND_OBJECTS \
+	"SELECT bool_and(has_schema_privilege(pronamespace, 'USAGE') AND has_function_privilege(oid, 'EXECUTE')), " \
+	"current_user, bool_or(proname = 'version') FROM pg_proc WHERE pronamespace = to_regnamespace($1) " \
+	"AND proname IN ('beat', 'version') HAVING bool_or(proname = 'beat')"
 
 #define IS_PREPARED \
 	"SELECT FROM pg_proc WHERE oid = to_regproc('kafka_relay_NAME.claim') AND prosecdef " \
@@ -162,19 +165,57 @@ tk_belongs_to_other(TkSource *source, const TkRelay *relay)
 					  TK_ARGS(relay->id)).nrows > 0;
 }
 
-bool
-tk_has_source_function(TkSource *source, const TkRelay *relay, const char *name)
+const char *
+tk_read_source_version(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	found = tk_source_query(source, FIND_FUNCTION, TK_ARGS(relay->prefix, name));
+	TkTextRows	found = tk_source_query(source, FIND_OBJECTS, TK_ARGS(relay->prefix));
 
-	if (found.nrows > 0 && !tk_bool_at(found, 0, 0) && has_own_schema(source, relay))
+	if (found.nrows == 0 || !has_own_schema(source, relay))
+		return NULL;
+	if (!tk_bool_at(found, 0, 0))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("role \"%s\" may not call the functions of schema \"%s\" at the source",
 						tk_text_at(found, 0, 1), relay->prefix),
 				 errhint("%s", tk_propose_script(relay, tk_text_at(found, 0, 1))),
 				 tk_errscript(tk_text_at(found, 0, 1))));
-	return found.nrows > 0;
+	if (!tk_bool_at(found, 0, 2))
+		return TK_FIRST_SOURCE_VERSION;
+	return tk_text_at(tk_ask_source(source, relay, "SELECT kafka_relay_NAME.version()", TK_NO_ARGS), 0, 0);
+}
+
+bool
+tk_has_source_settings(const char *version)
+{
+	return version != NULL && strcmp(version, TK_FIRST_SOURCE_VERSION) != 0;
+}
+
+bool
+tk_is_outdated_source(const char *version)
+{
+	return version != NULL && strverscmp(version, TK_OLDEST_SOURCE_VERSION) < 0;
+}
+
+/* Without "failure" somebody must act, and the code lets the supervisor show the state "failed" and its remedy. */
+void
+tk_raise_outdated_source(const TkRelay *relay, const char *failure)
+{
+	ereport(ERROR,
+			(errcode(failure != NULL ? ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE : ERRCODE_UNDEFINED_FUNCTION),
+			 errmsg("the objects of relay \"%s\" at the source are older than version %s%s%s", relay->name,
+					TK_OLDEST_SOURCE_VERSION, failure != NULL ? ", and their update fails: " : "",
+					failure != NULL ? failure : ""),
+			 errdetail("The source keeps all changes until the objects are updated."),
+			 errhint("%s", tk_propose_update(relay))));
+}
+
+char *
+tk_propose_update(const TkRelay *relay)
+{
+	if (relay->role != NULL)
+		return tk_propose_script(relay, relay->role);
+	return psprintf("The relay tries the update by itself. If its role lacks a right, make that role the owner of "
+					"schema %s and of all objects in it.", relay->prefix);
 }
 
 const char *
@@ -205,7 +246,7 @@ tk_require_prepared_source(TkSource *source, const TkRelay *relay, const char *r
 {
 	bool		is_prepared = has_own_schema(source, relay) &&
 	tk_ask_source(source, relay, IS_PREPARED, TK_NO_ARGS).nrows > 0 &&
-	(!relay->adopts || tk_has_source_function(source, relay, "adopt"));
+	!tk_is_outdated_source(tk_read_source_version(source, relay));
 
 	if (!is_prepared || tk_ask_source(source, relay, "SELECT WHERE kafka_relay_NAME.settings() = " SETTINGS,
 									  TK_ARGS(relay->include, relay->exclude, relay->options)).nrows == 0)
@@ -216,13 +257,13 @@ tk_require_prepared_source(TkSource *source, const TkRelay *relay, const char *r
 				 errhint("%s Then repeat this call.", tk_propose_script(relay, role)), tk_errscript(role)));
 }
 
-/* Returns less than 0 if the objects are older than relay->version, and more if they are newer. */
+/* Returns less than 0 if the objects are older than the library or missing, and more if they are newer. */
 static int
 compare_versions(TkSource *source, const TkRelay *relay)
 {
-	return strverscmp(!tk_has_source_function(source, relay, "version") ? "1.4" :
-					  tk_text_at(tk_ask_source(source, relay, "SELECT kafka_relay_NAME.version()", TK_NO_ARGS), 0, 0),
-					  relay->version);
+	const char *version = tk_read_source_version(source, relay);
+
+	return version != NULL ? strverscmp(version, TK_VERSION) : -1;
 }
 
 void
@@ -242,7 +283,7 @@ tk_require_same_settings(TkSource *source, const TkRelay *relay)
 {
 	TkTextRows	other = {0};
 
-	if (tk_has_source_function(source, relay, "settings"))
+	if (tk_has_source_settings(tk_read_source_version(source, relay)))
 		other = tk_ask_source(source, relay, "SELECT format('include => %L, exclude => %L', s ->> 'include', "
 							  "s ->> 'exclude'), s - 'include' - 'exclude' FROM kafka_relay_NAME.settings() s "
 							  "WHERE s <> " SETTINGS, TK_ARGS(relay->include, relay->exclude, relay->options));
@@ -264,9 +305,8 @@ check_installation(TkSource *source, const TkRelay *relay)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("the objects of relay \"%s\" at the source are newer than version %s", relay->name,
-						relay->version),
-				 errhint("Install the newest version on the relay, and run ALTER EXTENSION transactional_kafka "
-						 "UPDATE.")));
+						TK_VERSION),
+				 errhint("Install the newest version on the relay, and restart it.")));
 }
 
 /* guard_tables() may lock out the descriptions of DDL, so it comes just before the commit. */
@@ -275,7 +315,7 @@ make_script(const TkRelay *relay, const char *role, const char *calls)
 {
 	TkTextRows	settings = tk_relay_query("SELECT jsonb_pretty(" SETTINGS " || "
 										  "jsonb_build_object('version', $4, 'role', $5))",
-										  TK_ARGS(relay->include, relay->exclude, relay->options, relay->version,
+										  TK_ARGS(relay->include, relay->exclude, relay->options, TK_VERSION,
 												  role));
 	StringInfo	sql = makeStringInfo();
 
@@ -338,7 +378,7 @@ tk_update_source(TkSource *source, const TkRelay *relay)
 	check_installation(source, relay);
 	(void) tk_source_query(source, make_script(relay, NULL, ""), TK_NO_ARGS);
 	ereport(LOG,
-			(errmsg("relay \"%s\" has updated its objects at the source to version %s", relay->name, relay->version)));
+			(errmsg("relay \"%s\" has updated its objects at the source to version %s", relay->name, TK_VERSION)));
 }
 
 /* A walsender that is still creating the slot waits for a transaction, and doesn't notice that its client has gone. */

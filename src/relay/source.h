@@ -51,8 +51,21 @@ extern void tk_ask_for_descriptions(TkSource *source, const TkRelay *relay, TkTe
 /* Returns the names (char *) of the relay's publications at the source. */
 extern List *tk_list_source_publications(const TkRelay *relay);
 
-/* Has the relay's schema this function?  Older objects may lack it.  Raises an error if the role may not call it. */
-extern bool tk_has_source_function(TkSource *source, const TkRelay *relay, const char *name);
+/* The oldest objects with which the library works.  It takes today's functions and their arguments for granted. */
+#define TK_OLDEST_SOURCE_VERSION "1.8"
+
+/* The objects of this version lack the functions version(), settings() and reader(). */
+#define TK_FIRST_SOURCE_VERSION "1.4"
+
+/* Returns the version of the objects, or NULL if there are none.  Raises an error if the role may not call them. */
+extern const char *tk_read_source_version(TkSource *source, const TkRelay *relay);
+
+/* Do objects of this version have the functions settings() and reader()?  NULL: no. */
+extern bool tk_has_source_settings(const char *version);
+
+/* Must objects of this version be updated before the relay can use them?  The second function raises that error. */
+extern bool tk_is_outdated_source(const char *version);
+extern void tk_raise_outdated_source(const TkRelay *relay, const char *failure);
 
 /* Returns the session's role, unless that role may install the objects itself. */
 extern const char *tk_find_limited_role(TkSource *source, const TkRelay *relay);
@@ -60,6 +73,9 @@ extern const char *tk_find_limited_role(TkSource *source, const TkRelay *relay);
 /* Returns the script with which the administrator prepares the source for relay->role, and a hint that asks for it. */
 extern char *tk_make_source_script(const TkRelay *relay);
 extern char *tk_propose_script(const TkRelay *relay, const char *role);
+
+/* Returns the hint for older objects. */
+extern char *tk_propose_update(const TkRelay *relay);
 
 /* In an ereport(): tells programs that the role needs that script.  An error has no field for a role. */
 extern int	tk_errscript(const char *role);
@@ -80,7 +96,7 @@ extern const char *tk_check_installable(TkSource *source, const TkRelay *relay);
 /* Creates or replaces the objects of at_source/, in one transaction.  A limited role only claims them. */
 extern void tk_install_at_source(TkSource *source, const TkRelay *relay);
 
-/* The same if the objects are older than relay->version.  An event trigger that was disabled or dropped stays so. */
+/* The same if the objects are older than the library.  An event trigger that was disabled or dropped stays so. */
 extern void tk_update_source(TkSource *source, const TkRelay *relay);
 
 /* Waits a little for the slot's last user to leave.  Raises an error if the slot stays in use. */

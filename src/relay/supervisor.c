@@ -134,7 +134,7 @@ has_same_subscription(void)
 
 	return present != NULL && present->subscription == relay->subscription && present->enabled == relay->enabled &&
 		present->attached == relay->attached && strcmp(present->conninfo, relay->conninfo) == 0 &&
-		strcmp(present->version, relay->version) == 0 && present->adopts == relay->adopts &&
+		present->adopts == relay->adopts &&
 		present->login == relay->login;
 }
 
@@ -145,7 +145,7 @@ update_source(void *arg)
 	return true;
 }
 
-/* Returns why the update has failed, or NULL.  The relay works with the older objects meanwhile. */
+/* Returns why the update has failed, or NULL. */
 static const char *
 try_update(void)
 {
@@ -155,6 +155,32 @@ try_update(void)
 		return NULL;
 	(void) tk_source_query(tk_control, "ROLLBACK", TK_NO_ARGS);
 	return error->message;
+}
+
+/*
+ * Updates objects that the library can't use, or raises an error.  A relay whose subscription has no tables may have
+ * been restored from a dump, and must not update the objects of its original.
+ */
+static void
+require_usable_objects(void)
+{
+	static int64 update_us = 0;
+	static char failure[256];
+
+	if (!tk_is_outdated_source(tk_read_source_version(tk_control, relay)))
+		return;
+	if (relay->role != NULL || !relay->attached)
+		tk_raise_outdated_source(relay, NULL);
+	if (tk_now_us() >= update_us)
+	{
+		const char *cause = try_update();
+
+		if (cause == NULL)
+			return;
+		tk_copy_text(failure, sizeof(failure), cause);
+		update_us = tk_deadline_in(UPDATE_RETRY_MS);
+	}
+	tk_raise_outdated_source(relay, failure);
 }
 
 /* Copies and pipelines share max_read_rate, so whoever has had to wait comes first.  The result is as for either. */
@@ -178,7 +204,6 @@ mend_copies(bool is_auto)
 {
 	bool		supplies = is_auto || tk_has_supplied_tables();
 	bool		is_awaited = supplies || relay->confirms_kafka;
-	bool		has_ranges = tk_has_ranges(relay);
 	bool		is_busy = tk_supply_stored_rows();
 	long		pause_ms;
 
@@ -188,8 +213,8 @@ mend_copies(bool is_auto)
 		is_busy |= tk_settle_unstored_doubts(relay);
 	}
 	tk_start_silent_comparisons();
-	pause_ms = has_ranges ? read_ranges(is_busy) : -1;
-	if ((supplies || pause_ms != 0 || tk_is_source_calm()) && tk_mend_whole_tables(relay, has_ranges, is_awaited))
+	pause_ms = read_ranges(is_busy);
+	if ((supplies || pause_ms != 0 || tk_is_source_calm()) && tk_mend_whole_tables(relay, is_awaited))
 		return pause_ms == 0 ? 0 : TK_TICK_MS;
 	return is_busy ? 0 : pause_ms >= 0 ? pause_ms : TK_HEARTBEAT_MS;
 }
@@ -205,6 +230,7 @@ follow_source(void)
 
 	tk_begin_handover();
 	tk_begin_watch(relay);
+	require_usable_objects();
 	tk_end_earlier_meetings(relay);
 	tk_begin_ranges();
 	end_transaction();

@@ -185,14 +185,6 @@ store_release(const TkRelay *relay, int64 since_us)
 	XLogFlush(XactLastCommitEnd);
 }
 
-/* Runs KEEP_NOTES, unless the objects at the source are older than version 1.6 and so keep no notes. */
-static void
-keep_notes(TkSource *source, const TkRelay *relay, const char *notes, const char *release)
-{
-	if (tk_has_source_function(source, relay, "keep_notes"))
-		(void) tk_ask_source(source, relay, KEEP_NOTES, TK_ARGS(relay->id, notes, release));
-}
-
 static void
 tell_next_steps(TkSource *source, const TkRelay *relay)
 {
@@ -242,7 +234,8 @@ tk_release_relay(const TkRelay *relay, int64 quiet_since_us)
 	TK_FAILPOINT(RELAY_RELEASE_STORED);
 	notes = tk_relay_query("SELECT (SELECT jsonb_agg(n) FROM kafka.relay_list_notes() n WHERE adoption IS NULL), "
 						   "released FROM kafka.relay", TK_NO_ARGS);
-	keep_notes(source, relay, tk_text_at(notes, 0, 0), tk_text_at(notes, 0, 1));
+	(void) tk_ask_source(source, relay, KEEP_NOTES,
+						 TK_ARGS(relay->id, tk_text_at(notes, 0, 0), tk_text_at(notes, 0, 1)));
 	tk_drop_source_slot(source, relay);
 	error_context_stack = context.previous;
 	tell_next_steps(source, relay);
@@ -257,7 +250,7 @@ tk_end_release(const TkRelay *relay, bool is_unchanged)
 
 	tk_prepare_stream(relay);
 	source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
-	keep_notes(source, relay, NULL, NULL);
+	(void) tk_ask_source(source, relay, KEEP_NOTES, TK_ARGS(relay->id, NULL, NULL));
 	tk_close_source(source);
 	(void) tk_relay_query("SELECT kafka.relay_end_release($1::boolean)", TK_ARGS(is_unchanged ? "true" : "false"));
 	if (relay->awaits_heirs)

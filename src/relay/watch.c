@@ -125,12 +125,10 @@ tk_show_held_slot(const char *reason, const char *hint)
 void
 tk_check_rights(void)
 {
-	TkTextRows	lost = {0};
+	TkTextRows	lost = tk_ask_source(tk_control, watched, "SELECT * FROM kafka_relay_NAME.find_lost_right() "
+									 "WHERE reason IS NOT NULL", TK_NO_ARGS);
 
-	if (tk_has_source_function(tk_control, watched, "find_lost_right"))
-		lost = tk_ask_source(tk_control, watched, "SELECT * FROM kafka_relay_NAME.find_lost_right() "
-							 "WHERE reason IS NOT NULL", TK_NO_ARGS);
-	lacks_replication = lost.nrows > 0 && tk_has_source_function(tk_control, watched, "may_replicate") &&
+	lacks_replication = lost.nrows > 0 &&
 		tk_ask_source(tk_control, watched, "SELECT WHERE NOT kafka_relay_NAME.may_replicate()", TK_NO_ARGS).nrows > 0;
 	tk_copy_text(lost_right.reason, sizeof(lost_right.reason), lost.nrows > 0 ? tk_text_at(lost, 0, 0) : "");
 	tk_copy_text(lost_right.hint, sizeof(lost_right.hint), lost.nrows > 0 ? tk_text_at(lost, 0, 1) : "");
@@ -139,11 +137,9 @@ tk_check_rights(void)
 const char *
 tk_propose_read_right(const char *source_oid)
 {
-	TkTextRows	missing = {0};
+	TkTextRows	missing = tk_ask_source(tk_control, watched, "SELECT hint FROM kafka_relay_NAME.find_missing_right("
+										"ARRAY[$1::oid])", TK_ARGS(source_oid));
 
-	if (tk_has_source_function(tk_control, watched, "find_missing_right"))
-		missing = tk_ask_source(tk_control, watched, "SELECT hint FROM kafka_relay_NAME.find_missing_right("
-								"ARRAY[$1::oid])", TK_ARGS(source_oid));
 	return missing.nrows > 0 ? tk_text_at(missing, 0, 0) :
 		tk_propose_grants(watched, "the table's owner and to the relay's role");
 }
@@ -319,9 +315,7 @@ show_hindrance(TkTextRows answer, const TkRelayState *state)
 							"The view kafka.pipelines says which standbys are awaited.");
 	else if (failed_update[0] != '\0')
 		tk_show_relay_state(watched, NULL, psprintf("it can't update its objects at the source: %s", failed_update),
-							watched->role != NULL ? tk_propose_script(watched, watched->role) :
-							psprintf("The relay tries again by itself. If its role lacks a right, make that role the "
-									 "owner of schema %s and of all objects in it.", watched->prefix));
+							tk_propose_update(watched));
 	else
 		tk_show_relay_state(watched, NULL, faulty_release, hint);
 }

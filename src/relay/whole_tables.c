@@ -64,11 +64,11 @@ static const Attempt *copied;	/* the table whose rows are being read */
 
 /* differing: the copies that are known to differ, and otherwise the others */
 static List *
-list_attempts(const TkRelay *relay, bool has_ranges, bool differing)
+list_attempts(const TkRelay *relay, bool differing)
 {
 	List	   *doubts = tk_list_doubts(relay, psprintf("difference %s %d AND %s ORDER BY retry_at NULLS FIRST, 1",
 														differing ? ">" : "=", TK_COPY_SAME,
-														has_ranges ? HAS_NO_RANGES : "true"));
+														HAS_NO_RANGES));
 	ListCell   *lc;
 
 	foreach(lc, doubts)
@@ -270,13 +270,13 @@ copy_tables(const List *attempts)
 }
 
 bool
-tk_mend_whole_tables(const TkRelay *relay, bool has_ranges, bool is_awaited)
+tk_mend_whole_tables(const TkRelay *relay, bool is_awaited)
 {
 	bool		has_worked = false;
 
 	for (int differing = 0; differing < 2; differing++)
 	{
-		bool		is_needed = list_attempts(relay, has_ranges, differing) != NIL;
+		bool		is_needed = list_attempts(relay, differing) != NIL;
 
 		tk_relay_commit();
 		if (!is_needed)
@@ -289,7 +289,7 @@ tk_mend_whole_tables(const TkRelay *relay, bool has_ranges, bool is_awaited)
 		}
 		reader = is_awaited ? tk_meet_or_defer(relay) : tk_meet_source(relay);
 		if (reader != NULL)
-			(differing ? copy_tables : compare_tables) (list_attempts(relay, has_ranges, differing));
+			(differing ? copy_tables : compare_tables) (list_attempts(relay, differing));
 		tk_end_meeting();
 	}
 	return has_worked;

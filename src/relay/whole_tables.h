@@ -10,10 +10,10 @@
 #include "relay/definition.h"
 
 /*
- * Commits, and returns whether there was anything to do.  has_ranges: other tables are left to tk_take_turn().
+ * Commits, and returns whether there was anything to do.  Tables with ranges are left to tk_take_turn().
  * is_awaited: pipelines may need rows or notes from the supervisor, so it must not wait for the source's open
  * transactions.
  */
-extern bool tk_mend_whole_tables(const TkRelay *relay, bool has_ranges, bool is_awaited);
+extern bool tk_mend_whole_tables(const TkRelay *relay, bool is_awaited);
 
 #endif							/* TK_RELAY_WHOLE_TABLES_H */

@@ -29,8 +29,7 @@ BEGIN
 		WHERE datname = current_database());
 END $$;
 
--- Sends the next heartbeat, and returns its number.  NULL: these objects belong to another relay.  Only a catalog
--- of version 1.4 reads "decoded".
+-- Sends the next heartbeat, and returns its number.  NULL: these objects belong to another relay.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.beat(relay uuid) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
 	sent bigint;
@@ -38,8 +37,7 @@ BEGIN
 	UPDATE kafka_relay_NAME.heartbeat h SET number = number + 1 WHERE h.relay = beat.relay RETURNING number INTO sent;
 	IF FOUND THEN
 		PERFORM kafka_relay_NAME.send(jsonb_build_object('heartbeat', sent, 'at', clock_timestamp(),
-			'history', kafka_relay_NAME.name_history(), 'server', kafka_relay_NAME.name_server(),
-			'decoded', (SELECT total_txns FROM pg_stat_replication_slots WHERE slot_name = 'kafka_relay_NAME')));
+			'history', kafka_relay_NAME.name_history(), 'server', kafka_relay_NAME.name_server()));
 	END IF;
 	RETURN sent;
 END $$;

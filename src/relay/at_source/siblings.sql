@@ -101,8 +101,7 @@ END $$;
 
 -- Returns each of these tables that the relay wants, once: either as a "model", or among the "siblings" of one.  A
 -- table that is in no group is a model without siblings.  So is each table that has yet to be put into the right
--- publication or given a replica identity, because the caller does that only for models.  A relay whose catalog is
--- older than 1.6 would overlook siblings, so it gets no groups.
+-- publication or given a replica identity, because the caller does that only for models.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_models(tables oid[], OUT model oid, OUT siblings jsonb)
 RETURNS SETOF record LANGUAGE plpgsql STABLE AS $$
 DECLARE
@@ -110,7 +109,7 @@ DECLARE
 	grouped oid[];
 BEGIN
 	tables := ARRAY(SELECT DISTINCT unnest(tables));
-	IF cardinality(tables) > 2 AND string_to_array(kafka_relay_NAME.version(), '.')::integer[] >= '{1, 6}' THEN
+	IF cardinality(tables) > 2 THEN
 		FOR members, siblings IN SELECT g.members, g.own - 0 FROM kafka_relay_NAME.group_by_traits(tables) g LOOP
 			model := members[1];
 			IF kafka_relay_NAME.is_wanted(model) THEN

@@ -60,7 +60,7 @@ BEGIN
 END $$;
 
 -- Returns the defaults that are no constants, by the numbers of their columns.  A sequence's name is left out, because
--- no description follows its renaming.  A relay with the catalog of 1.4 would take the defaults without applying them.
+-- no description follows its renaming.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_expressions(relid oid, columns jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -68,7 +68,7 @@ BEGIN
 		SELECT jsonb_object_agg(d.adnum,
 			regexp_replace(pg_get_expr(d.adbin, 0), $r$'([^']|'')*'::regclass$r$, $r$''$r$, 'g'))
 		FROM jsonb_array_elements(columns) c JOIN pg_attrdef d ON d.adrelid = relid AND d.adnum = (c -> 'number')::int
-		WHERE NOT c ? 'default' AND kafka_relay_NAME.version() <> '1.4');
+		WHERE NOT c ? 'default');
 END $$;
 
 -- Returns what tells VACUUM FULL from the commands that give a table a new file with other rows.  No digest covers it,

@@ -117,7 +117,7 @@ BEGIN
 		AND EXISTS (SELECT FROM pg_depend
 			WHERE refclassid = 'pg_type'::regclass AND refobjid = ANY (ARRAY[t.oid, t.typarray]) AND deptype = 'n'
 			OFFSET 0);
-	IF relid IS NULL OR kafka_relay_NAME.version() IN ('1.4', '1.5') OR NOT kafka_relay_NAME.is_wanted(relid) THEN
+	IF relid IS NULL OR NOT kafka_relay_NAME.is_wanted(relid) THEN
 		RETURN;
 	END IF;
 	fields := kafka_relay_NAME.describe_columns(relid) || coalesce(kafka_relay_NAME.describe_generated(relid), '[]');
@@ -141,11 +141,10 @@ BEGIN
 				WHERE m.typname = (type ->> 'name')::name AND n.nspname = type ->> 'schema';
 			RETURN QUERY SELECT kafka_relay_NAME.describe_row_type(type);
 		END IF;
-		-- An older receiver would take a reference with a delimiter for a new type, and might create its extension.
 		RETURN NEXT (type - 'array') || '{"is": "named"}' || coalesce((
 			SELECT jsonb_build_object('delimiter', t.typdelim::text)
 			FROM pg_type t JOIN pg_namespace n ON n.oid = t.typnamespace
-			WHERE type ->> 'schema' <> 'pg_catalog' AND kafka_relay_NAME.version() NOT IN ('1.4', '1.5', '1.6', '1.7')
+			WHERE type ->> 'schema' <> 'pg_catalog'
 				AND t.typname = (type ->> 'name')::name AND n.nspname = type ->> 'schema' AND t.typdelim <> ','
 			LIMIT 1), '{}');
 		RETURN;

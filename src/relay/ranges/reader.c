@@ -134,11 +134,8 @@ require_server(const TkRelay *relay, const char *server)
 void
 tk_prove_server(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	named = tk_ask_source(source, relay, "SELECT WHERE to_regproc('kafka_relay_NAME.name_server') "
-									  "IS NOT NULL", TK_NO_ARGS);
+	TkTextRows	named = tk_ask_source(source, relay, "SELECT kafka_relay_NAME.name_server()", TK_NO_ARGS);
 
-	if (named.nrows > 0)
-		named = tk_ask_source(source, relay, "SELECT kafka_relay_NAME.name_server()", TK_NO_ARGS);
 	require_server(relay, tk_text_at(named, 0, 0));
 }
 

@@ -52,8 +52,6 @@
 #define IS_CHASING "SELECT FROM kafka.relay_range WHERE " CHASES
 #define END_CHASE "UPDATE kafka.relay_range SET sizes = jsonb_set(sizes, '{chase}', '-8') WHERE " CHASES
 
-static bool has_functions;
-
 /* Has a heartbeat arrived since the last doubt or difference was noted?  The tap reads them at each heartbeat. */
 static bool is_tap_informed;
 
@@ -70,16 +68,7 @@ tk_begin_ranges(void)
 {
 	tk_begin_reader();
 	held = NULL;
-	has_functions = is_tap_informed = false;
-}
-
-bool
-tk_has_ranges(const TkRelay *relay)
-{
-	if (!has_functions)
-		has_functions = tk_ask_source(tk_control, relay, "SELECT WHERE to_regproc('kafka_relay_NAME.plan_read') "
-									  "IS NOT NULL", TK_NO_ARGS).nrows > 0;
-	return has_functions;
+	is_tap_informed = false;
 }
 
 bool

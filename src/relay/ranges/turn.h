@@ -12,9 +12,6 @@
 /* Forgets the last round of the supervisor.  The connection for reads lasts at most as long as the memory context. */
 extern void tk_begin_ranges(void);
 
-/* Do the catalog and the objects at the source have what ranges need?  Otherwise all tables are read at meetings. */
-extern bool tk_has_ranges(const TkRelay *relay);
-
 /* Works for a fraction of a second, and commits.  Returns the milliseconds until the next turn; -1: nothing is due. */
 extern long tk_take_turn(const TkRelay *relay);
 

@@ -45,8 +45,7 @@ BEGIN
 	THEN
 		RAISE 'the source has sent a message of version %, which this relay does not know', version
 			USING ERRCODE = 'feature_not_supported', DETAIL = 'The source keeps all changes from this message on.',
-			HINT = format('Install version %s on the relay, and run ALTER EXTENSION transactional_kafka UPDATE.',
-				version);
+			HINT = format('Install version %s on the relay, and restart it.', version);
 	END IF;
 	IF message ? 'heartbeat' THEN
 		PERFORM kafka.relay_follow_heartbeat(message);

@@ -24,22 +24,21 @@
 
 #define LIST_ASKED \
 	"SELECT jsonb_agg(jsonb_build_object('id', source_oid, 'version', xmin::text, 'is_part', description ? 'bound', " \
-	"'guess', coalesce(has_ranges, kafka.relay_shows_range_key(description)), 'is_new', source_bytes IS NULL)) " \
+	"'is_new', source_bytes IS NULL)) " \
 	"FROM kafka.relay_table t WHERE is_automatic AND CASE WHEN source_bytes IS NULL " \
 	"THEN kafka.relay_is_unmeasured(t) ELSE $1::boolean AND is_stored AND NOT has_ranges END"
 
+#define HAS_RANGES "kafka_relay_NAME.find_read_obstacle(id, kafka_relay_NAME.find_range_key(id, NULL)) IS NULL"
+
 /* pg_table_size() would wait for a migration, so a locked table is left to a later question. */
-#define MEASURE(has_ranges) \
+#define MEASURE \
 	"SELECT jsonb_agg(a) FROM (SELECT id, version, has_ranges, CASE WHEN has_ranges AND NOT is_part THEN 0 " \
 	"WHEN id NOT IN (SELECT relation FROM pg_locks JOIN pg_database d ON d.oid = database " \
 	"WHERE mode = 'AccessExclusiveLock' AND relation IS NOT NULL AND datname = current_database()) " \
-	"THEN pg_table_size(id) END AS bytes FROM (SELECT *, " has_ranges " AS has_ranges " \
-	"FROM jsonb_to_recordset($1::jsonb) t (id oid, version text, is_part boolean, guess boolean, is_new boolean) " \
+	"THEN pg_table_size(id) END AS bytes FROM (SELECT *, " HAS_RANGES " AS has_ranges " \
+	"FROM jsonb_to_recordset($1::jsonb) t (id oid, version text, is_part boolean, is_new boolean) " \
 	"OFFSET 0) t WHERE (is_new OR has_ranges) AND EXISTS (SELECT FROM pg_class WHERE oid = id) OFFSET 0) a " \
 	"WHERE bytes IS NOT NULL"
-
-/* The objects at the source have find_read_obstacle() from version 1.7 on. */
-#define HAS_RANGES "kafka_relay_NAME.find_read_obstacle(id, kafka_relay_NAME.find_range_key(id, NULL)) IS NULL"
 
 static int64 ask_us = 0;
 static int64 choose_us = 0;
@@ -74,10 +73,7 @@ choose_stored(void *arg)
 
 	if (asked != NULL)
 	{
-		bool		is_exact = tk_has_source_function(tk_control, relay, "find_read_obstacle");
-
-		answer = tk_text_at(tk_ask_source(tk_control, relay, is_exact ? MEASURE(HAS_RANGES) : MEASURE("guess"),
-										  TK_ARGS(asked)), 0, 0);
+		answer = tk_text_at(tk_ask_source(tk_control, relay, MEASURE, TK_ARGS(asked)), 0, 0);
 		ask_us = answer == NULL ? tk_deadline_in(TK_HEARTBEAT_MS / 2) : 0;
 	}
 	else if (tk_now_us() < choose_us)

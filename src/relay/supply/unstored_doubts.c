@@ -44,7 +44,7 @@ static struct
 	TkRead	   *reads;
 	int			n;
 	const char *horizons[GROUP_MAX];	/* from when each table was published; NULL: no writer matters */
-	TkTextRows	plans;			/* without rows while the source has the objects of version 1.4 */
+	TkTextRows	plans;
 }			group;
 
 static bool
@@ -200,7 +200,7 @@ settle_group(const TkRelay *relay, const List *doubts)
 	group.reads = palloc0(group.n * sizeof(TkRead));
 	for (int i = 0; i < group.n; i++)
 		group.reads[i].doubt = list_nth(doubts, i);
-	if (tk_has_ranges(relay) && !plan_group(relay) && group.n > 1)
+	if (!plan_group(relay) && group.n > 1)
 	{
 		for (int i = 0; i < list_length(doubts); i++)
 		{

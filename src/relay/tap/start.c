@@ -159,16 +159,30 @@ make_failover_slot(void *conn)
 	return true;
 }
 
+/* Returns the version of the objects at the source, which are proved to be the relay's. */
+static const char *
+read_source_version(WalReceiverConn *conn)
+{
+	const char *find = "SELECT 'found'::text WHERE to_regproc('kafka_relay_NAME.version') IS NOT NULL";
+
+	if (tk_ask_walsender(conn, tk_fill_in_prefix(tk_tapped_relay, find), 1).nrows == 0)
+		return TK_FIRST_SOURCE_VERSION;
+	return tk_text_at(tk_ask_walsender(conn, psprintf("SELECT %s.version()", tk_tapped_relay->prefix), 1), 0, 0);
+}
+
 /* The schema may be missing, or a stranger's.  Neither keeps the stream from flowing. */
 static bool
-check_relay_id(void *conn)
+check_objects(void *conn)
 {
 	const char *find = psprintf("SELECT relay FROM %s.heartbeat WHERE relay <> %s", tk_tapped_relay->prefix,
 								quote_literal_cstr(tk_tapped_relay->id));
 
-	if (tk_bool_at(tk_ask_walsender(conn, tk_fill_in_prefix(tk_tapped_relay, TK_FIND_OWNER), 2), 0, 0) &&
-		tk_ask_walsender(conn, find, 1).nrows > 0)
+	if (!tk_bool_at(tk_ask_walsender(conn, tk_fill_in_prefix(tk_tapped_relay, TK_FIND_OWNER), 2), 0, 0))
+		return true;
+	if (tk_ask_walsender(conn, find, 1).nrows > 0)
 		tk_raise_replaced(tk_tapped_relay);
+	if (tk_is_outdated_source(read_source_version(conn)))
+		tk_raise_outdated_source(tk_tapped_relay, NULL);
 	return true;
 }
 
@@ -254,7 +268,8 @@ tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *options)
 				 errmsg("relay \"%s\" waits for the pipelines of the lost relay", tk_tapped_relay->name)));
 	chosen = choose_options(options);
 	(void) tk_ask_walsender(conn, tk_pin_walsender(timeout_ms), 1);
-	if ((error = tk_try_subtransaction(check_relay_id, conn)) != NULL && error->sqlerrcode == ERRCODE_DUPLICATE_OBJECT)
+	if ((error = tk_try_subtransaction(check_objects, conn)) != NULL &&
+		(error->sqlerrcode == ERRCODE_DUPLICATE_OBJECT || error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION))
 		ReThrowError(error);
 	if ((error = tk_try_subtransaction(make_failover_slot, conn)) != NULL)
 		ereport(WARNING,

@@ -253,7 +253,7 @@ tk_check_no_subscription_gap(const TkDefinition *d, Oid table)
 					 errdetail("The topic may have changes of the publisher that the table lacks, and a repair would "
 							   "take them back."),
 					 errhint("Copy the table from its publisher again, unless this server has lost none of its "
- "transactions. Then dismiss the warning.")));
+							 "transactions. Then dismiss the warning.")));
 	}
 }
 

@@ -528,20 +528,17 @@ apply_rules(const IdleRule *rules, const OptionUse *use, Jsonb *given)
  * ----------------------------------------------------------------
  */
 
-/* A table of version 1.6 proves that the function is ours.  On an older catalog only whole patterns are tried. */
 void
 tk_review_patterns(TkCheckReport *report, const char *item, List *patterns, List *names)
 {
-	const char *sql = OidIsValid(tk_own_table("relay_supply")) ?
-	"SELECT * FROM kafka.review_patterns($1, $2 COLLATE \"C\", $3)" :
-	"SELECT format('the pattern \"%s\" matches nothing', p), 'Correct it, unless it is for future names.' "
-	"FROM unnest($2) p WHERE p <> '.*' AND NOT EXISTS (SELECT FROM unnest($3) n WHERE n ~* ('^(?:' || p || ')$'))";
+	const char *sql = "SELECT * FROM kafka.review_patterns($1, $2 COLLATE \"C\", $3)";
 	Oid			types[3] = {TEXTOID, TEXTARRAYOID, TEXTARRAYOID};
 	Datum		values[3] = {CStringGetTextDatum(item), PointerGetDatum(strlist_to_textarray(patterns)),
 	PointerGetDatum(strlist_to_textarray(names))};
 	Privileged	saved;
 	MemoryContext caller = CurrentMemoryContext;
 
+	tk_check_named_tables(sql);
 	tk_begin_privileged(&saved);
 	(void) SPI_execute_with_args(sql, lengthof(types), types, values, NULL, false, 0);
 	MemoryContextSwitchTo(caller);

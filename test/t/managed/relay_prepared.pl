@@ -244,13 +244,23 @@ SQL
 has_copies($relay, $source, "the hints work, and PUBLIC needs no right on the relay's own objects", 'tokens');
 
 my $copies = count_copies();
-query($source, q(CREATE OR REPLACE FUNCTION kafka_relay_rp.version() RETURNS text LANGUAGE sql RETURN '1.4'));
+my $set_version = 'CREATE OR REPLACE FUNCTION kafka_relay_rp.version() RETURNS text LANGUAGE sql RETURN';
+query($source, "$set_version '1.8'");
 $relay->restart;
 relay_becomes($relay, qr/^running\|it can't update .* needs the administrator/, 'an update shows');
 query($source, 'INSERT INTO orders VALUES (3, 3)');
-has_copies($relay, $source, '... and the relay works meanwhile', 'orders');
-follow_hint(query($relay, 'SELECT hint FROM kafka.relays'));
-relay_becomes($relay, qr/^running\|\|/, '... until the script has run');
+has_copies($relay, $source, 'the relay works with the objects of 1.8', 'orders');
+
+$relay->stop;
+query($source, "$set_version '1.7'; UPDATE orders SET id = -3 WHERE id = 3");
+$relay->start;
+my $script_hint = relay_becomes($relay, qr/^failed\|.*older than version 1\.8/, 'with older objects the relay waits');
+wait_until { logged($relay, qr/ERROR: .*at the source are older than/) > 1 } 'two attempts of the apply worker';
+is(query($relay, 'SELECT id FROM orders WHERE abs(id) = 3'), 3, 'the waiting relay applies no change');
+follow_hint($script_hint);
+relay_becomes($relay, qr/^running\|\|/, 'the script of the hint ends the wait');
+has_copies($relay, $source, 'the slot has kept the changes', 'orders');
+query($source, 'UPDATE orders SET id = 3 WHERE id = -3');
 
 my $alter = q(CALL kafka.alter_relay('rp', include => 'public\..*'));
 follow_hint(try_sql($relay, $alter));

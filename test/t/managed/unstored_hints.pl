@@ -23,7 +23,7 @@ my %undecided_by_cases = (
 	(map { ($_ => $only_calls) } qw(kept_hidden rule_lost sent_otherwise topic_shared topic_expires metadata_lost
 		old_value_cut)),
 	(map { ($_ => 'its hint leads to kafka.relays') } qw(subscription_stopped subscription_copying)),
-	subscription_gap  => 'only a subscription that create_relay has not made gives it',
+	subscription_gap  => 'only older releases give it',
 	compressed_chunks => 'no copy is a hypertable',
 	rewritten         => 'a rewrite at the source gives the warning skipped');
 
