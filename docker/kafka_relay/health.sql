@@ -6,11 +6,12 @@ SET statement_timeout = '10s';
 \set settings `[ -n "$RELAY_CONFIG_FILE" ] && echo the file is || echo the variables are`
 
 -- The comment of another role's server is not the image's memory.
-SELECT EXISTS (SELECT FROM pg_extension WHERE extname = 'transactional_kafka') AS has_extension, coalesce((
+SELECT extversion IS NOT NULL AS has_extension, extversion = :'version' IS TRUE AS is_current, coalesce((
 	SELECT CASE WHEN rolsuper THEN obj_description(s.oid, 'pg_foreign_server') END
-	FROM pg_foreign_server s JOIN pg_roles r ON r.oid = srvowner WHERE srvname = 'events'), '{}') AS memory \gset
+	FROM pg_foreign_server s JOIN pg_roles r ON r.oid = srvowner WHERE srvname = 'events'), '{}') AS memory
+FROM (SELECT max(extversion) FROM pg_extension WHERE extname = 'transactional_kafka') e (extversion) \gset
 
-\if :has_extension
+\if :is_current
 	WITH part (is_well, line) AS (
 		SELECT false, :'settings' || ' not applied yet: ' || coalesce(
 			memory ->> 'refusal' || '. Correct the cause and run "kafka-relay apply", which prints the whole error',
@@ -35,6 +36,10 @@ SELECT EXISTS (SELECT FROM pg_extension WHERE extname = 'transactional_kafka') A
 		SELECT state = 'running', concat_ws(': ', format('pipeline "%s"', pipeline), state, reason)
 		FROM kafka.pipelines)
 	SELECT CASE WHEN bool_and(is_well) THEN 'healthy' ELSE 'unhealthy' END || string_agg(E'\n' || line, '') FROM part;
+\elif :has_extension
+	\echo unhealthy
+	\echo 'the server has not updated the extension to' :version 'yet'
+	SELECT concat_ws(': ', format('pipeline "%s"', pipeline), state, reason) FROM kafka.pipelines;
 \else
 	\echo unhealthy
 	\echo :settings 'not applied yet: the container''s log has the error'

@@ -7,6 +7,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
+from . import __version__
 from .problems import BadUsage, ScriptFailed
 
 # The settings of a connection override those of its database and role. session.sql resets the others.
@@ -59,7 +60,7 @@ def run_script(name: str) -> str:
                  "PGOPTIONS": format_options(), "PGCONNECT_TIMEOUT": "10", "PGAPPNAME": "kafka-relay",
                  "PGCLIENTENCODING": "UTF8"}
     command = [*(["gosu", "postgres"] if needs_server_user() else []),
-               "psql", "-XAtqw", "-v", "ON_ERROR_STOP=1", "-v", "SHOW_CONTEXT=never"]
+               "psql", "-XAtqw", "-v", "ON_ERROR_STOP=1", "-v", "SHOW_CONTEXT=never", "-v", f"version={__version__}"]
     try:
         result = subprocess.run(command, input=RESET_TIMEOUT + read_script("session.sql") + read_script(name),
                                 env=os.environ | variables, capture_output=True, encoding="utf-8", errors="replace",

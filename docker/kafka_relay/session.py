@@ -6,6 +6,7 @@ somebody has set by SQL stays. Everybody can read that comment, so it has only t
 import json
 import os
 import pwd
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -15,6 +16,7 @@ from psycopg import sql
 from psycopg.errors import Diagnostic
 from psycopg.types.json import Jsonb
 
+from . import __version__
 from .login import format_options, needs_server_user, read_script
 from .options import Options, drop_nulls
 from .problems import NoServer, Problem, format_message, log
@@ -22,6 +24,8 @@ from .sql_hints import choose_hint
 
 Row = tuple[Any, ...]
 Facts = dict[str, Any]
+
+UPDATE_SECONDS = 30
 
 
 class SqlProblem(Problem):
@@ -130,16 +134,33 @@ class Session:
         except psycopg.Error as error:
             raise SqlProblem(error) from None
 
+    def read_version(self) -> str | None:
+        """Returns the version of the extension's catalog, or None without the extension."""
+        version: str | None = self.fetch("SELECT extversion FROM pg_extension WHERE extname = 'transactional_kafka'")
+        return version
+
     def has_extension(self) -> bool:
-        return bool(self.run("SELECT 1 FROM pg_extension WHERE extname = 'transactional_kafka'"))
+        """Waits while the server updates an older catalog, and raises the reason if that fails."""
+        deadline = time.monotonic() + UPDATE_SECONDS
+        while (version := self.read_version()) not in (None, __version__):
+            failures = self.run("SELECT reason, hint FROM kafka.pipelines WHERE state = 'retrying'")
+            if failures and self.read_version() == version:
+                raise Problem(failures[0][0], hint=failures[0][1])
+            if time.monotonic() > deadline:
+                raise Problem(f"the extension's catalog has version {version}, and is not updated to {__version__} yet",
+                              hint="The container's log has the reason. The server tries again by itself.")
+            time.sleep(0.2)
+        return version is not None
 
     def install_extension(self) -> None:
+        if self.has_extension():
+            return
         with self.transaction(), self.collect_warnings() as warnings:
             self.run("CREATE SCHEMA IF NOT EXISTS kafka")
 
             # Another role may have created the schema since the first look.
             self.run(read_script("session.sql"))
-            self.run("CREATE EXTENSION IF NOT EXISTS transactional_kafka; ALTER EXTENSION transactional_kafka UPDATE")
+            self.run("CREATE EXTENSION transactional_kafka")
         for warning in warnings:
             log(format_message("WARNING", warning.message, warning.detail, warning.hint))
 

@@ -4,6 +4,7 @@ The text and the JSON are made from the same facts. Their names are a promise, w
 """
 from argparse import Namespace
 
+from . import __version__
 from .applied import compare_file
 from .findings import Tables, add_state_remedies
 from .health import read_health
@@ -67,7 +68,7 @@ def show_status(arguments: Namespace) -> None:
     if not arguments.json:
         print(*map(make_printable, report.split("\n")), sep="\n", flush=True)
     with Session(read_login()) as session:
-        found = read_facts(session) if session.has_extension() else {}
+        found = read_facts(session) if session.read_version() == __version__ else {}
     facts: Facts = {"healthy": is_healthy, "summary": report.splitlines()[1:], "file": compare_file(), "relay": None,
                     **dict.fromkeys(LISTS, []), **found}
     if arguments.json:
