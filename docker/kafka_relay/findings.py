@@ -1,7 +1,6 @@
 """Reads the tables and warnings for "status", and the fields by which each remedy is chosen.
 
-The number of queries doesn't grow with the tables, and none reaches the source. The catalog may be that of an earlier
-version, because only a file that can be read updates the extension.
+The number of queries doesn't grow with the tables, and none reaches the source.
 """
 from collections import defaultdict
 from dataclasses import asdict
@@ -67,7 +66,7 @@ LIST_SENT = 'SELECT pipeline, "table"::oid, "table"::text, topic, key FROM kafka
 # Each table and kind has the row that the view kafka.warnings shows.
 LIST_WARNINGS = """
 SELECT DISTINCT ON (p.name, w."table", kind) p.name AS pipeline, w."table"::bigint AS oid, kind, reason, hint,
-    w."table"::regclass::text AS "table", to_jsonb(w) ->> 'remedy' AS remedy, nspname || '.' || c.relname AS name,
+    w."table"::regclass::text AS "table", w.remedy, nspname || '.' || c.relname AS name,
     coalesce(t.options, '{}') AS options, coalesce(p.options ->> 'topic_prefix', p.name) AS topic_prefix,
     CASE WHEN p.enabled AND (tried_with IS NULL OR retry_at IS NOT NULL) THEN coalesce(p.options ->> 'auto_repair', %s)
         ELSE 'off' END AS auto_repair,

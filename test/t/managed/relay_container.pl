@@ -280,6 +280,24 @@ subtest 'a container with an empty volume goes on where the lost one has stopped
 	$box->kill_all;
 };
 
+subtest 'a failed update of the catalog is shown, and the container goes on after it' => sub {
+	my $version     = query($relay, q(SELECT extversion FROM pg_extension WHERE extname = 'transactional_kafka'));
+	my $set_version = q(UPDATE pg_extension SET extversion = '%s' WHERE extname = 'transactional_kafka');
+
+	# The update fails, because this catalog has the new columns already.
+	query($relay, sprintf $set_version, '1.8');
+	$container->kill_all;
+	$container->start;
+	$container->log_shows(qr/^ERROR:  the extension's catalog has version 1.8, .* has failed.*Trying again/ms,
+		'the log has the reason');
+	like(run_script([$_]), qr/^\d: unhealthy\n.*"boxed": retrying: .* has failed/s, "$_ has the reason")
+	  foreach qw(health status);
+	query($relay, sprintf $set_version, $version);
+	$container->kill_all;
+	$container->start;
+	$container->health_becomes(qr/^0: healthy/, 'the container is healthy with the current catalog');
+};
+
 my $masks = '"tables": {"users": {"mask": {"email": "omit"}}}';
 my $slip  = qq({"column_rules": [{"pattern": "card", "mask": "omit"}], $masks});
 like(run_script(['apply'], RELAY_OPTIONS => $slip), qr/^3: .*need your permission.*"card"/s,

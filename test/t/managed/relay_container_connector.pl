@@ -95,7 +95,10 @@ sub lose_waiting_pipeline
 	deploy_offset();
 	$file .= "$offset  $name:\n    connector: $name.properties\n    tables: {orders: {mask: {email: omit}}}\n";
 	$container->write_file($file);
-	like($container->run_script(['apply']), qr/^0: .*waits for the connector's offset/s, "pipeline $name waits");
+
+	# The container itself may apply the file first, so the output of "apply" may lack the notice.
+	like($container->run_script(['apply']), qr/^0: /, "pipeline $name is created");
+	$container->health_becomes(qr/"$name": running: waits for the connector's offset/, "pipeline $name waits");
 	stop_connector();
 	deploy_offset();
 	query($source, $stop);
