@@ -226,7 +226,7 @@ my $by_numbers = HttpServer->new(\&answer_by_numbers);
 create_server($node, name => 'numbers', options => { 'schema.registry.url' => $by_numbers->url });
 query($node, q(CREATE TABLE ra_swap (id int PRIMARY KEY, a text, b text); INSERT INTO ra_swap VALUES (1, 'A', 'B')));
 create_pipeline($node, 'ra_swap', server => 'numbers', tables => ['ra_swap'],
-	options => { format => 'protobuf', envelope => 'plain', follow => 'name', topic_partitions => 1 });
+	options => { format => 'protobuf', envelope => 'plain', topic_partitions => 1 });
 
 # Replaces the table, and returns the next record without its frame.
 sub swap_table

@@ -187,7 +187,7 @@ query($node, join '', map { "CREATE TABLE $_ (id int PRIMARY KEY, a int NOT NULL
 	  sort keys %taken);
 query($node, 'CREATE TABLE arrays (id int PRIMARY KEY, a text[]); CREATE TABLE replaced (id int PRIMARY KEY, a int)');
 create_pipeline($node, "taken_$_", tables => [ sort(keys %taken), qw(arrays replaced) ],
-	options => { format => $_, follow => 'name', topic_partitions => 1 }) foreach @formats;
+	options => { format => $_, topic_partitions => 1 }) foreach @formats;
 
 sub refusals_of
 {

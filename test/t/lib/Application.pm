@@ -23,7 +23,7 @@ use TransactionalKafka;
 our @EXPORT = qw(test_application);
 
 my $programs = abs_path(dirname(__FILE__)) . '/../../programs/applications';
-my %options = (include => 'public\..*', follow => 'name', auto_repair => 'all', set_replica_identity => \1);
+my %options = (include => 'public\..*', set_replica_identity => \1);
 
 # No repair ends these, and they don't say that a topic differs from a sent table with a key.
 my $lasting_kinds = q('no_key', 'table_gone', 'unlogged');

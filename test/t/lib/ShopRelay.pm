@@ -25,11 +25,10 @@ my %compacted = ('cleanup.policy' => 'compact', 'min.compaction.lag.ms' => '8640
 
 my $patterns      = q(include => 'public\..*');
 my $without_first = 'public\.(documents|payments|refunds)';
-my %common        = (follow => 'name', auto_repair => 'all', resend_history => \0);
 my %pipelines     = (
 	year =>
-	  { %common, include => 'public\..*', exclude => $without_first, tables => { outbox => { route => 'outbox' } } },
-	year_new => { %common, include => $without_first, snapshot => 'none', topic_config => \%compacted });
+	  { include => 'public\..*', exclude => $without_first, tables => { outbox => { route => 'outbox' } } },
+	year_new => { include => $without_first, snapshot => 'none', topic_config => \%compacted });
 
 sub new
 {

@@ -76,7 +76,7 @@ my @partitions = 1 .. by_tier(3, 100);
 query($node, "CREATE TABLE part_$_ PARTITION OF parts FOR VALUES IN ($_); INSERT INTO parts VALUES ($_)")
   foreach @partitions;
 create_pipeline($node, 'owing', tables => [qw(accounts notes parts)],
-	options => { auto_repair => 'all', watermark_interval => '100ms', topic_partitions => 1,
+	options => { watermark_interval => '100ms', topic_partitions => 1,
 		undeliverable => 'dead_letter' });
 
 flags_wrong_sums('a migration', sub { query($node, "$migrate; $transfer") });

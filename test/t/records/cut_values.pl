@@ -12,6 +12,9 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 
+# Only the pipelines that ask for it repair their cut values.
+use_options(auto_repair => 'off');
+
 my $node = new_relay('main', 'client_min_messages = error');
 my $registry = SchemaRegistry->new;
 my %narrow = (topic_partitions => 1, topic_config => { 'max.message.bytes' => 50_000 });

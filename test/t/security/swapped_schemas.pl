@@ -17,7 +17,7 @@ CREATE TABLE later.t (LIKE app.t INCLUDING ALL);
 INSERT INTO later.t VALUES (1, 'secret')
 SQL
 create_pipeline($node, 'schemas_swap', tables => ['app.t'],
-	options => { follow => 'name', tables => { 'app.t' => { mask => { email => 'omit' } } } });
+	options => { tables => { 'app.t' => { mask => { email => 'omit' } } } });
 
 my $other = $node->background_psql('postgres');
 $other->query_safe('BEGIN; ALTER TABLE later.t RENAME email TO address');

@@ -128,7 +128,7 @@ foreach my $name (qw(once_keyed once_unkeyed))
 
 	query($node, "CREATE TABLE $name (LIKE once_updated INCLUDING ALL); CREATE PUBLICATION $name FOR TABLE $name");
 	create_pipeline($node, $name, publication => $name,
-		options => { follow => 'name', tables => { $name => { route => 'outbox' } } });
+		options => { tables => { $name => { route => 'outbox' } } });
 	query($node, "DROP TABLE $name");
 	$name eq 'once_keyed' ? create_outbox($name, 200) : create_keyless($name);
 	settle($node, $name);

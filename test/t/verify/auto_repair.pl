@@ -207,7 +207,7 @@ INSERT INTO aside.listed VALUES (1), (2);
 CREATE PUBLICATION listing FOR TABLE aside.listed WITH (publish_via_partition_root);
 SQL
 	create_pipeline($node, 'listing', publication => 'listing', options => {
-		auto_repair => 'all', topic_partitions => 1, tables => { 'aside.listed' => { auto_delete => ['replaced'] } } });
+		topic_partitions => 1, tables => { 'aside.listed' => { auto_delete => ['replaced'] } } });
 	settle($node, 'listing');
 	query($node, <<'SQL');
 BEGIN;
@@ -225,7 +225,7 @@ SQL
 
 subtest 'keys stay after skip() has left out the changes of a table' => sub {
 	create_topic('skips.aside_clashing');
-	create_pipeline($node, 'skips', options => { auto_repair => 'all', include => 'aside[.]clashing' });
+	create_pipeline($node, 'skips', options => { include => 'aside[.]clashing' });
 	query($node, 'BEGIN; CREATE TABLE aside.clashing (id int PRIMARY KEY); INSERT INTO aside.clashing VALUES (1); COMMIT');
 	is_stopped($node, 'skips', 'failed', 'aside_clashing');
 	KafkaRequest::delete_topic(broker(), 'skips.aside_clashing') == 0 or die 'the topic stays';

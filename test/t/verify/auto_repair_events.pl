@@ -9,7 +9,6 @@ use TransactionalKafka;
 use Verify qw(verification);
 
 my $node = new_node('main', "client_min_messages = error\n");
-my %options = (auto_repair => 'all', follow => 'name');
 create_server($node);
 
 #
@@ -32,7 +31,7 @@ INSERT INTO s.c SELECT generate_series(1, 20);
 INSERT INTO s.d SELECT generate_series(1, 20);
 SQL
 	create_pipeline($node, $name, options =>
-		{ %options, include => "$name\[.].*", topic_partitions => 3, topic_config => { 'cleanup.policy' => $policy } });
+		{ include => "$name\[.].*", topic_partitions => 3, topic_config => { 'cleanup.policy' => $policy } });
 	query($node, <<'SQL' =~ s/\bs\./$name./gr);
 ALTER TYPE s.mood RENAME VALUE 'sad' TO 'glad';
 ALTER TABLE s.a DROP old;
@@ -60,7 +59,7 @@ SQL
 # Errors, a crash, and a deleted topic
 #
 query($node, 'CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2)');
-create_pipeline($node, 'events', tables => ['t'], options => { %options, topic_partitions => 1 });
+create_pipeline($node, 'events', tables => ['t'], options => { topic_partitions => 1 });
 set_failpoint($node, 'verify-table-locked:error');
 query($node, 'ALTER TABLE t ADD a int DEFAULT 1');
 warnings_become($node, 't column_added: the repair has failed: fail-point "verify-table-locked"...',
@@ -128,7 +127,7 @@ my @first = (database => 'events_first');
 create_server($node, @first);
 query($node, 'CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)', @first);
 create_pipeline($node, 'events_copied', tables => ['t'], @first,
-	options => { %options, topic_partitions => 1, tables => { t => { auto_delete => ['replaced'] } } });
+	options => { topic_partitions => 1, tables => { t => { auto_delete => ['replaced'] } } });
 set_failpoint($node, 'verify-table-locked:wait');
 my $log = -s $node->logfile;
 query($node, 'ALTER TABLE t ADD a int DEFAULT 1', @first);

@@ -28,7 +28,7 @@ sub create_shared_pipeline
 	my ($name, $rule, @source) = @_;
 
 	return create_pipeline($node, $name, @source, options => {
-		auto_repair => 'all', topic_partitions => 1, @source ? () : (include => "$name\[.][a-z]+"),
+		topic_partitions => 1, @source ? () : (include => "$name\[.][a-z]+"),
 		topic_rules => [ { %$rule, topic => "tenants.$name", rename_schemas => \1, key_field => 'shop' } ] });
 }
 
@@ -193,7 +193,7 @@ is(query($node, 'SELECT count(*) FROM kafka.written_tag'), 0, 'a dropped pipelin
 
 # The same holds for a topic that a table has for itself.
 query($node, 'CREATE PUBLICATION alone');
-create_pipeline($node, 'alone', publication => 'alone', options => { auto_repair => 'all', topic_partitions => 1 });
+create_pipeline($node, 'alone', publication => 'alone', options => { topic_partitions => 1 });
 my $alone = 'CREATE TABLE alone (id int PRIMARY KEY); ALTER PUBLICATION alone ADD TABLE alone;'
   . 'INSERT INTO alone VALUES';
 query($node, "CALL kafka.pause('alone'); $alone (1); DROP TABLE alone; $alone (2); CALL kafka.resume('alone')");

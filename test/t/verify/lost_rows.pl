@@ -7,7 +7,7 @@ use Test::More;
 use TransactionalKafka;
 
 my $node = new_node('main', "client_min_messages = error\n");
-my %options = (auto_repair => 'all', topic_partitions => 1);
+my %options = (topic_partitions => 1);
 my $replaced = q(stale keys stay, because the topic may have their only copy, and the table's option auto_delete )
   . 'lacks "replaced"';
 my $history = qr/stale keys stay, .* after a restore, a failover or skipped transactions/;
@@ -124,7 +124,8 @@ subtest 'unlogged tables' => sub {
 	create_server($node, @crashes);
 	query($node, create_sql(qw(trimmed crashed renamed parked)), @crashes);
 	query($node, 'CREATE PUBLICATION everything FOR ALL TABLES', @crashes);
-	create_pipeline($node, 'proof_unlogged', publication => 'everything', options => { topic_partitions => 1 }, @crashes);
+	create_pipeline($node, 'proof_unlogged', publication => 'everything',
+		options => { auto_repair => 'off', topic_partitions => 1 }, @crashes);
 	query($node, <<'SQL', @crashes);
 SELECT kafka.alter_pipeline('proof_unlogged', '{"auto_repair": "all"}');
 ALTER TABLE crashed SET UNLOGGED;

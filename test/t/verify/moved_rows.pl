@@ -17,7 +17,7 @@ CREATE TABLE t (id int PRIMARY KEY, customer int, v int);
 ALTER TABLE t REPLICA IDENTITY FULL;
 INSERT INTO t SELECT n, n % 8 FROM generate_series(1, 24) n;
 SQL
-create_pipeline($node, 'moved_rows', tables => ['t'], options => { topic_partitions => 3 });
+create_pipeline($node, 'moved_rows', tables => ['t'], options => { auto_repair => 'off', topic_partitions => 3 });
 
 sub set_table { return query($node, "SELECT kafka.set_table('moved_rows', 't', '$_[0]')"); }
 

@@ -15,7 +15,7 @@ CREATE TABLE other (id int PRIMARY KEY);
 CREATE TABLE large (id int PRIMARY KEY, size int); INSERT INTO large VALUES (1, 1), (2, 200000);
 SQL
 create_pipeline($node, 'repairer', tables => [qw(t other large)],
-	options => { auto_repair => 'all', topic_partitions => 1 });
+	options => { topic_partitions => 1 });
 
 my $log;
 

@@ -82,7 +82,7 @@ query($node, q(CALL kafka.drop_pipeline('settled')));
 my @tables = qw(swapped dropped renamed readded truncated deleted away untouched);
 query($node, join '', map { "CREATE TABLE $_ (id int PRIMARY KEY);" } @tables);
 query($node, 'CREATE PUBLICATION stale FOR TABLE truncated, deleted, away, untouched');
-create_pipeline($node, 'stale', tables => [ @tables[ 0 .. 3 ] ], options => { follow => 'name' });
+create_pipeline($node, 'stale', tables => [ @tables[ 0 .. 3 ] ]);
 create_pipeline($node, 'stale_published', publication => 'stale');
 settle($node, $_) foreach qw(stale stale_published);
 query($node, "CALL kafka.pause('$_')") foreach qw(stale stale_published);

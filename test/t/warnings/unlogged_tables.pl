@@ -26,8 +26,8 @@ my %cases = (
 	succeeded => [ [ $unlog, @reload ], 'replaced', 1 ]);
 my @tables = sort keys %cases;
 my %pipelines = (
-	by_all => { publication => 'everything' },
-	by_name => { publication => 'everything', options => { follow => 'name' } },
+	by_all => { publication => 'everything', options => { follow => 'table' } },
+	by_name => { publication => 'everything' },
 	by_pattern => { options => { include => 'public\..*' } });
 
 query($node, "CREATE TABLE $_ (id int PRIMARY KEY, n int); INSERT INTO $_ VALUES (1, 1), (2, 2)") foreach @tables;
