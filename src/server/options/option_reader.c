@@ -707,3 +707,10 @@ tk_find_option(Jsonb *options, const char *name)
 		value = getKeyJsonValueFromContainer(&options->root, name, (int) strlen(name), NULL);
 	return value != NULL && value->type != jbvNull ? value : NULL;
 }
+
+bool
+tk_has_option(Jsonb *options, const char *name)
+{
+	return JB_ROOT_IS_OBJECT(options) &&
+		getKeyJsonValueFromContainer(&options->root, name, (int) strlen(name), NULL) != NULL;
+}

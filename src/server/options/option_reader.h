@@ -84,4 +84,7 @@ extern List *tk_read_patterns(const JsonbValue *value);
 /* Returns the value of an option, or NULL if it is missing or null. */
 extern JsonbValue *tk_find_option(Jsonb *options, const char *name);
 
+/* Is the option named there, even if only to reset it? */
+extern bool tk_has_option(Jsonb *options, const char *name);
+
 #endif							/* TK_OPTION_READER_H */

@@ -8,8 +8,8 @@
 #include "utils/array.h"
 #include "utils/builtins.h"
 
+#include "server/options/option_reader.h"
 #include "server/options/option_values.h"
-#include "server/options/options.h"
 
 Jsonb *
 tk_no_options(void)

@@ -264,13 +264,6 @@ check_value_modes(const TkPipelineOptions *options, const char *what)
 	}
 }
 
-bool
-tk_has_option(Jsonb *options, const char *name)
-{
-	return JB_ROOT_IS_OBJECT(options) &&
-		getKeyJsonValueFromContainer(&options->root, name, (int) strlen(name), NULL) != NULL;
-}
-
 TkPipelineOptions *
 tk_parse_pipeline_options(Jsonb *options, const char *what)
 {

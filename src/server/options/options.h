@@ -242,9 +242,6 @@ extern const TkMask *tk_find_mask(const List *masks, const char *column);
 /* Raises an error if a table's options don't fit together. */
 extern void tk_check_table_options(const TkTableOptions *table, const char *what);
 
-/* Is the option named there, even if only to reset it? */
-extern bool tk_has_option(Jsonb *options, const char *name);
-
 /* Merges a change into stored options.  Null removes an option. */
 extern Jsonb *tk_merge_options(Jsonb *stored, Jsonb *change);
 
