@@ -12,6 +12,7 @@
 
 #include "relay/subscription.h"
 #include "relay/supply/old_rows.h"
+#include "server/catalog/members.h"
 #include "server/catalog/rows.h"
 #include "server/pg_compat.h"
 #include "server/relayed/relay_copies.h"
