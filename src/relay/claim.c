@@ -21,7 +21,6 @@
 #include "relay/claim.h"
 #include "relay/rows.h"
 #include "relay/source.h"
-#include "relay/watch.h"
 #include "server/failpoint.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/process.h"
