@@ -85,7 +85,7 @@ tk_prove_relay_lost(TkSource *source, const TkRelay *relay)
 
 /* An error closes the connection, and so ends the request too. */
 void
-tk_ask_for_claim(TkSource *source, const TkRelay *relay)
+tk_ask_for_claim(TkSource *source, const TkRelay *relay, TkTick tick)
 {
 	int64		deadline = tk_deadline_in(ANSWER_MS);
 
@@ -93,7 +93,7 @@ tk_ask_for_claim(TkSource *source, const TkRelay *relay)
 	while (tk_ms_until(deadline) > 0 && tk_belongs_to_other(source, relay))
 	{
 		tk_nap(2 * TK_TICK_MS);
-		tk_serve_others();
+		tick();
 	}
 	(void) tk_source_query(source, "RESET application_name", TK_NO_ARGS);
 }

@@ -17,7 +17,7 @@ extern void tk_require_free_slot(TkSource *source, const TkRelay *relay);
 extern void tk_prove_relay_lost(TkSource *source, const TkRelay *relay);
 
 /* For a relay that was taken for lost: asks the new relay for the claim, and waits a moment for its answer. */
-extern void tk_ask_for_claim(TkSource *source, const TkRelay *relay);
+extern void tk_ask_for_claim(TkSource *source, const TkRelay *relay, TkTick tick);
 
 /* For a relay amid its adoption: returns the claim if the relay that was taken for lost asks for it. */
 extern void tk_return_claim_if_asked(TkSource *source, const TkRelay *relay);

@@ -15,6 +15,9 @@
 #define TK_RELAY_OWN_DEFAULTS "{\"store\": \"auto\", \"confirm\": \"kafka\", \"adopt\": true}"
 #define TK_RELAY_DEFAULT_OPTIONS "{\"event_triggers\": true, \"set_replica_identity\": false}"
 
+/* A relay that reaches its source sends a heartbeat this often. */
+#define TK_HEARTBEAT_MS 2000
+
 /* The options are always in the form in which jsonb prints them. */
 #define tk_uses_event_triggers(relay) (strstr((relay)->options, "\"event_triggers\": true") != NULL)
 

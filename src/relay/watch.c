@@ -358,7 +358,7 @@ tk_send_heartbeat(void)
 	answer = beat();
 	if (tk_bool_at(answer, 0, IS_REPLACED))
 	{
-		tk_ask_for_claim(tk_control, watched);
+		tk_ask_for_claim(tk_control, watched, tk_serve_others);
 		asked_at = GetCurrentTimestamp();
 		answer = beat();
 	}

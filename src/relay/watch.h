@@ -10,8 +10,6 @@
 #include "relay/connection.h"
 #include "relay/definition.h"
 
-#define TK_HEARTBEAT_MS 2000
-
 /* The supervisor's connection for short statements, from tk_begin_watch() until its memory context ends */
 extern TkSource *tk_control;
 
