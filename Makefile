@@ -100,7 +100,7 @@ uninstall-documents:
 TABLES = $(patsubst %,sql/schema/tables/%.sql,pipelines progress snapshots topics ddl warnings produce relay relay_reads)
 ROUTINES = $(patsubst %,sql/schema/routines/%.sql,\
 		triggers pipelines tables states checkpoints snapshots repairs metrics produce patterns relay relay_internal \
-		failover old_defaults) $(sort $(wildcard src/relay/receiver/*.sql))
+		failover old_defaults former_routines) $(sort $(wildcard src/relay/receiver/*.sql))
 OR_REPLACE = /^CREATE (FUNCTION|PROCEDURE|VIEW) / { sub("CREATE", "& OR REPLACE") }
 join_files = $(MKDIR_P) $(@D) && awk 'FNR == 1 && NR > 1 { print "" } $1 1' $(filter %.sql,$^) >$@
 
@@ -108,7 +108,7 @@ $(SCRIPT)$(VERSION_HERE).sql: sql/schema/begin.sql $(TABLES) $(ROUTINES) sql/sch
 		sql/schema/privileges.sql Makefile
 	$(join_files)
 $(SCRIPT)%--$(VERSION_HERE).sql: sql/schema/begin.sql sql/migrations/%--$(VERSION_HERE).sql $(ROUTINES) \
-		sql/migrations/finish.sql sql/schema/privileges.sql Makefile
+		sql/schema/privileges.sql sql/migrations/finish.sql Makefile
 	$(call join_files,$(OR_REPLACE))
 $(SCRIPT)%.sql: sql/schema/begin.sql sql/migrations/%.sql Makefile
 	$(join_files)

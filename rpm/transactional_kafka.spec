@@ -4,7 +4,7 @@
 %{!?pginstdir:%global pginstdir /usr/pgsql-%{pgmajorversion}}
 
 Name:           %{sname}_%{pgmajorversion}
-Version:        1.8.0
+Version:        2.0.0
 Release:        1%{?dist}
 Summary:        Committed PostgreSQL transactions in Apache Kafka, exactly once
 License:        PostgreSQL
@@ -54,6 +54,9 @@ cp --parents src/README src/*/README documents
 %{pginstdir}/share/extension/%{sname}--*.sql
 
 %changelog
+* Tue Jan 05 2027 transactional_kafka developers <developers@transactional-kafka.invalid> - 2.0.0-1
+- Version 2.0 of the extension.
+
 * Mon Jan 04 2027 transactional_kafka developers <developers@transactional-kafka.invalid> - 1.8.0-1
 - Version 1.8 of the extension.
 

@@ -18,8 +18,8 @@ metadata = {
   versions = {
     trixie = {
       "18" = {
-        package = "1.8.0-1"
-        sql     = "1.8"
+        package = "2.0.0-1"
+        sql     = "2.0"
       }
     }
   }

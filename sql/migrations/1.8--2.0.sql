@@ -1,10 +1,7 @@
 -- Changes of tables and rows.  Today's functions and views follow them in the same script, and then finish.sql.
 
-DROP FUNCTION IF EXISTS kafka.relay_doubt(regclass[], text, integer, boolean), kafka.relay_format_partitioning(jsonb),
-	kafka.relay_list_uncertain(text[], integer[], jsonb, jsonb, text[], text[]),
-	kafka.relay_compare_options(jsonb, jsonb), kafka.relay_list_first_warnings(kafka.pipeline, text),
-	kafka.relay_stores_new_table(jsonb), kafka.relay_compare_options(jsonb, jsonb, integer),
-	kafka.relay_compare_ruled(kafka.pipeline, regclass, jsonb, jsonb);
+-- pg_upgrade may follow a start in which the update has failed, and in which no scout has reset this column.
+UPDATE kafka.pipeline_state SET drained_in = NULL WHERE drained_in IS NOT NULL;
 
 -- finish.sql converts the rows whose "old_defaults" is null.
 ALTER TABLE kafka.pipeline ADD old_defaults jsonb,

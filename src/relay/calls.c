@@ -24,6 +24,7 @@
 #include "relay/upgrade.h"
 #include "relay/waits.h"
 #include "server/catalog/members.h"
+#include "server/catalog/outdated.h"
 #include "server/options/patterns.h"
 #include "server/pg_compat.h"
 #include "server/relayed/handover.h"
@@ -44,9 +45,6 @@ PG_FUNCTION_INFO_V1(tk_clean_source_sql);
 
 /* The names of slots and publications begin with the relay's, and have room for a process id. */
 #define NAME_MAX_LEN 40
-
-/* create_relay() and alter_relay() each have a second form. */
-#define NARGS_WITH_OPTIONS 5
 
 /* Each row is something that the relay's own server or database lacks, with its remedy. */
 #define FIND_OWN_LACKS \
@@ -92,6 +90,7 @@ begin_call(FunctionCallInfo fcinfo, const char *procedure, bool contacts_source)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("%s needs transactional_kafka.mode = send", procedure)));
 	tk_check_server_ready(procedure);
+	tk_require_current_signature(fcinfo);
 	tk_check_not_atomic(fcinfo, procedure);
 	SPI_connect_ext(SPI_OPT_NONATOMIC);
 	return tk_required_name(fcinfo, 0, "relay");
@@ -491,20 +490,20 @@ undo_creation(MemoryContext context)
 	ReThrowError(error);
 }
 
-/* SQL: CALL kafka.create_relay(relay name, source text, [options jsonb,] include text, exclude text) */
+/* SQL: CALL kafka.create_relay(relay name, source text, include text, exclude text, options jsonb) */
 Datum
 tk_create_relay(PG_FUNCTION_ARGS)
 {
 	const char *name = begin_call(fcinfo, "create_relay()", true);
 	MemoryContext context = CurrentMemoryContext;
 	TkRelay    *relay = make_named_relay(name);
-	const char *given = PG_NARGS() == NARGS_WITH_OPTIONS ? get_options(fcinfo, 2) : "{}";
+	const char *given = get_options(fcinfo, 4);
 	const char *old_defaults;
 
 	(void) take_own_options(relay, TK_RELAY_OWN_DEFAULTS);
 	relay->conninfo = get_text(fcinfo, 1);
-	relay->include = get_text(fcinfo, PG_NARGS() - 2);
-	change_patterns(relay, NULL, get_text(fcinfo, PG_NARGS() - 1));
+	relay->include = get_text(fcinfo, 2);
+	change_patterns(relay, NULL, get_text(fcinfo, 3));
 	change_options(relay, given);
 	if (is_repeated_call(relay))
 	{
@@ -533,13 +532,13 @@ tk_create_relay(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* SQL: CALL kafka.alter_relay(relay name, [options jsonb,] source text, include text, exclude text). */
+/* SQL: CALL kafka.alter_relay(relay name, source text, include text, exclude text, options jsonb) */
 Datum
 tk_alter_relay(PG_FUNCTION_ARGS)
 {
 	const char *name = begin_call(fcinfo, "alter_relay()", true);
-	const char *conninfo = get_text(fcinfo, PG_NARGS() - 3);
-	const char *given = PG_NARGS() == NARGS_WITH_OPTIONS ? get_options(fcinfo, 1) : "{}";
+	const char *conninfo = get_text(fcinfo, 1);
+	const char *given = get_options(fcinfo, 4);
 	TkRelay    *relay;
 	TkSource   *source;
 	bool		has_new_patterns;
@@ -562,8 +561,8 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 	}
 	if (conninfo != NULL && (relay->conninfo == NULL || strcmp(conninfo, relay->conninfo) != 0))
 		tk_store_conninfo(relay, conninfo);
-	change_patterns(relay, get_text(fcinfo, PG_NARGS() - 2), get_text(fcinfo, PG_NARGS() - 1));
-	tk_review_relay_patterns(source, relay, !PG_ARGISNULL(PG_NARGS() - 2), !PG_ARGISNULL(PG_NARGS() - 1));
+	change_patterns(relay, get_text(fcinfo, 2), get_text(fcinfo, 3));
+	tk_review_relay_patterns(source, relay, !PG_ARGISNULL(2), !PG_ARGISNULL(3));
 	store_options(relay);
 	(void) tk_relay_query("UPDATE kafka.relay SET old_defaults = old_defaults - named "
 						  "FROM (SELECT ARRAY(SELECT jsonb_object_keys($1::jsonb))) n (named) "
@@ -636,12 +635,12 @@ tk_release_source(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* SQL: CALL kafka.resync_relay(relay name [, unchanged boolean]) */
+/* SQL: CALL kafka.resync_relay(relay name, unchanged boolean) */
 Datum
 tk_resync_relay(PG_FUNCTION_ARGS)
 {
 	const char *name = begin_call(fcinfo, "resync_relay()", true);
-	bool		is_unchanged = PG_NARGS() > 1 && !PG_ARGISNULL(1) && PG_GETARG_BOOL(1);
+	bool		is_unchanged = !PG_ARGISNULL(1) && PG_GETARG_BOOL(1);
 	const TkRelay *relay;
 
 	take_over_from_supervisor();

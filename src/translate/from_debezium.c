@@ -9,6 +9,7 @@
 #include "fmgr.h"
 #include "utils/builtins.h"
 
+#include "server/catalog/outdated.h"
 #include "server/pg_compat.h"
 #include "sql/tables/checks.h"
 #include "translate/steps.h"
@@ -55,17 +56,24 @@ translate_config(const char *config, const char *server, const char *version)
 	return tk_write_script(&c, server);
 }
 
-/* SQL: kafka.from_debezium(config text, server name [, version text]) → setof text */
+/* SQL: kafka.from_debezium(config text, server name, version text) → setof text */
 Datum
 tk_from_debezium(PG_FUNCTION_ARGS)
 {
 	ReturnSetInfo *set = (ReturnSetInfo *) fcinfo->resultinfo;
-	const char *server = NameStr(*PG_GETARG_NAME(1));
-	const char *version = PG_NARGS() > 2 ? text_to_cstring(PG_GETARG_TEXT_PP(2)) : NULL;
+	const char *server;
+	const char *version;
 	ErrorContextCallback callback = {error_context_stack, hide_statement, NULL};
 	ListCell   *lc;
 
 	error_context_stack = &callback;
+	tk_require_current_signature(fcinfo);
+	if (PG_ARGISNULL(0) || PG_ARGISNULL(1))
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+				 errmsg("argument \"%s\" must not be null", PG_ARGISNULL(0) ? "config" : "server")));
+	server = NameStr(*PG_GETARG_NAME(1));
+	version = PG_ARGISNULL(2) ? NULL : text_to_cstring(PG_GETARG_TEXT_PP(2));
 	tk_begin_set(fcinfo);
 	(void) tk_check_kafka_server(server);
 	SPI_connect();

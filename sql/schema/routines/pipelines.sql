@@ -65,15 +65,11 @@ AS 'MODULE_PATHNAME', 'tk_check' LANGUAGE C VOLATILE PARALLEL UNSAFE COST 100000
 COMMENT ON FUNCTION kafka.check(name, name, regclass[], name, jsonb) IS
 'looks at everything that create_pipeline() would need, here and in Kafka, and changes nothing; state: ok, warning or missing';
 
-CREATE FUNCTION kafka.from_debezium(config text, server name) RETURNS SETOF text
-AS 'MODULE_PATHNAME', 'tk_from_debezium' LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE ROWS 5;
--- Another argument would change the signature of the older function, which the grants in older dumps name.
-CREATE FUNCTION kafka.from_debezium(config text, server name, version text) RETURNS SETOF text
-AS 'MODULE_PATHNAME', 'tk_from_debezium' LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE ROWS 5;
-COMMENT ON FUNCTION kafka.from_debezium(text, name) IS
-'returns the statements that create a pipeline with the records of a Debezium connector, and changes nothing';
+-- "version" is that of Debezium. If it is null, the configuration's names tell.
+CREATE FUNCTION kafka.from_debezium(config text, server name, version text DEFAULT NULL) RETURNS SETOF text
+AS 'MODULE_PATHNAME', 'tk_from_debezium' LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 5;
 COMMENT ON FUNCTION kafka.from_debezium(text, name, text) IS
-'returns the statements that create a pipeline with the records of a connector of this version of Debezium';
+'returns the statements that create a pipeline with the records of a Debezium connector, and changes nothing';
 
 -- An owner can give a table any topic, and the login to Kafka may be shared. So owning a pipeline is not enough.
 CREATE FUNCTION kafka.read(pipeline name, topic text, max_records integer DEFAULT 10,

@@ -1,31 +1,21 @@
 -- What users call and see of a relay
 
-CREATE PROCEDURE kafka.create_relay(relay name, source text, include text DEFAULT '.*', exclude text DEFAULT NULL)
+CREATE PROCEDURE kafka.create_relay(relay name, source text, include text DEFAULT '.*', exclude text DEFAULT NULL,
+	options jsonb DEFAULT '{}')
 AS 'MODULE_PATHNAME', 'tk_create_relay' LANGUAGE C;
-CREATE PROCEDURE kafka.create_relay(relay name, source text, options jsonb, include text DEFAULT '.*',
-	exclude text DEFAULT NULL)
-AS 'MODULE_PATHNAME', 'tk_create_relay' LANGUAGE C;
-COMMENT ON PROCEDURE kafka.create_relay(name, text, text, text) IS
+COMMENT ON PROCEDURE kafka.create_relay(name, text, text, text, jsonb) IS
 'keeps copies of the tables of a server that can''t load the extension, and follows its migrations';
-COMMENT ON PROCEDURE kafka.create_relay(name, text, jsonb, text, text) IS 'creates a relay with options';
 
 CREATE PROCEDURE kafka.alter_relay(relay name, source text DEFAULT NULL, include text DEFAULT NULL,
-	exclude text DEFAULT NULL)
+	exclude text DEFAULT NULL, options jsonb DEFAULT '{}')
 AS 'MODULE_PATHNAME', 'tk_alter_relay' LANGUAGE C;
-CREATE PROCEDURE kafka.alter_relay(relay name, options jsonb, source text DEFAULT NULL, include text DEFAULT NULL,
-	exclude text DEFAULT NULL)
-AS 'MODULE_PATHNAME', 'tk_alter_relay' LANGUAGE C;
-COMMENT ON PROCEDURE kafka.alter_relay(name, text, text, text) IS
-'changes the connection string or the patterns of a relay';
-COMMENT ON PROCEDURE kafka.alter_relay(name, jsonb, text, text, text) IS 'also changes the options of a relay';
+COMMENT ON PROCEDURE kafka.alter_relay(name, text, text, text, jsonb) IS
+'changes the connection string, the patterns or the options of a relay';
 
-CREATE PROCEDURE kafka.resync_relay(relay name) AS 'MODULE_PATHNAME', 'tk_resync_relay' LANGUAGE C;
--- "unchanged" has no default, because a call with one argument would be ambiguous.
-CREATE PROCEDURE kafka.resync_relay(relay name, unchanged boolean) AS 'MODULE_PATHNAME', 'tk_resync_relay' LANGUAGE C;
-COMMENT ON PROCEDURE kafka.resync_relay(name) IS
-'gives a relay a new slot at the source, and copies the tables that differ';
+CREATE PROCEDURE kafka.resync_relay(relay name, unchanged boolean DEFAULT false)
+AS 'MODULE_PATHNAME', 'tk_resync_relay' LANGUAGE C;
 COMMENT ON PROCEDURE kafka.resync_relay(name, boolean) IS
-'gives a released relay a new slot at the source; "unchanged" vouches that nobody has written there';
+'gives a relay a new slot at the source, and copies the tables that differ';
 
 CREATE PROCEDURE kafka.release_source(relay name) AS 'MODULE_PATHNAME', 'tk_release_source' LANGUAGE C;
 COMMENT ON PROCEDURE kafka.release_source(name) IS

@@ -32,6 +32,7 @@
 #include "kafka/wire/kafka_markers.h"
 #include "kafka/wire/kafka_survey.h"
 #include "server/catalog/catalog.h"
+#include "server/catalog/outdated.h"
 #include "server/catalog/warning_hints.h"
 #include "server/options/option_values.h"
 #include "server/options/properties.h"
@@ -1071,6 +1072,7 @@ tk_check(PG_FUNCTION_ARGS)
 {
 	Survey	   *s = palloc0(sizeof(Survey));
 
+	tk_require_current_catalog();
 	s->server = tk_required_name(fcinfo, 0, "server");
 	s->cluster.server = tk_check_kafka_server(s->server);
 	s->cluster.user = GetUserId();

@@ -55,6 +55,7 @@
 #include "server/runtime/table_changes.h"
 #include "server/subtransaction.h"
 #include "server/table/relatives.h"
+#include "sql/api/former_routines.h"
 #include "sql/api/restored.h"
 #include "sql/auto_join/identities.h"
 #include "sql/auto_join/own_identity.h"
@@ -340,6 +341,7 @@ process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree, Proce
 	Node	   *stmt = pstmt->utilityStmt;
 	Command		command = {.what.stmt = stmt,.whole = context != PROCESS_UTILITY_SUBCOMMAND};
 	PlannedStmt *diverted = tk_divert_restored_options(pstmt);
+	PlannedStmt *redirected = tk_redirect_grants(pstmt);
 	bool		recount = commits_warnings(stmt);
 	List	   *unsent = tk_vacate_database(stmt, context == PROCESS_UTILITY_TOPLEVEL);
 	TkStartTriggers triggers = {.then = describe_before,.arg = &command};
@@ -347,7 +349,8 @@ process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree, Proce
 	bool		outer_is_unfollowed = is_unfollowed;
 	bool		unfollowed = may_concern_pipelines(pstmt) && tk_cannot_follow(stmt);
 
-	if (tk_skips_refresh(stmt) || (context != PROCESS_UTILITY_TOPLEVEL && tk_keeps_detached(stmt)))
+	if (redirected == NULL || tk_skips_refresh(stmt) ||
+		(context != PROCESS_UTILITY_TOPLEVEL && tk_keeps_detached(stmt)))
 		return;
 	tk_guard_allowed_topics(stmt);
 	tk_note_utility(stmt);
@@ -373,7 +376,8 @@ process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree, Proce
 	{
 		ProcessUtility_hook_type run = previous_utility_hook ? previous_utility_hook : standard_ProcessUtility;
 
-		run(diverted != NULL ? diverted : pstmt, text, read_only_tree, context, params, environment, dest, completion);
+		run(diverted != NULL ? diverted : redirected, text, read_only_tree, context, params, environment, dest,
+			completion);
 	}
 	PG_FINALLY();
 	{

@@ -1,5 +1,5 @@
 # Updates from the binaries of the released versions. Whatever they leave behind in PostgreSQL and Kafka, every record
-# comes exactly once, before and after ALTER EXTENSION UPDATE. "make updates" builds them and runs this file.
+# comes exactly once, and the update adds none. "make updates" builds them and runs this file.
 use strict;
 use warnings;
 
@@ -207,7 +207,7 @@ sub continue_state_of_1_2
 	my $visits = q(SELECT kind FROM kafka.warnings WHERE "table"::text = 'shop.visits');
 
 	is(verification($node, "${tag}_shop", 'shop.visits'), 'different: 1 stale', 'the result of verify() stays');
-	query($node, 'ALTER EXTENSION transactional_kafka UPDATE', database => 'development');
+	wait_until { extension_version($node, 'development') eq library_version() } 'the update of the other database';
 	is(query($node, 'SELECT topic, value FROM kafka.produced', database => 'development'),
 		'kept|value', 'so does a record of the mode "development"');
 	is_deeply([ sort map { $_->{payload} } consume("${tag}_events") ], [qw(copied inserted)], 'each event comes once');
@@ -428,8 +428,67 @@ SQL
 	return;
 }
 
-# $way: "stop" is an orderly shutdown. After "crash" the new library recovers with the old catalog, and after "late" only
-# when the catalog has been updated.
+# A table with a mask, in a pipeline with the defaults of its version. Its topic lacks a column, and has a stale key.
+# Version 1.0 has no masks.
+sub leave_differing_topic
+{
+	my ($node, $name, $version) = @_;
+
+	query($node, "CREATE TABLE $name (id int PRIMARY KEY, email text)");
+	query($node, "CALL kafka.create_pipeline('$name', 'kafka', tables => '{$name}')");
+	query($node, qq(SELECT kafka.set_table('$name', '$name', '{"mask": {"email": "omit"}}'))) if $version ne '1.0';
+	query($node, "INSERT INTO $name VALUES (1, 'secret')");
+	settle($node, $name);
+	query($node, "SET client_min_messages = error; TRUNCATE $name; INSERT INTO $name VALUES (2, 'secret')");
+	query($node, "SET client_min_messages = error; ALTER TABLE $name ADD since int DEFAULT 7");
+	settle($node, $name);
+	return;
+}
+
+# Returns each record of that table as its operation, its id and its columns.
+sub list_changes
+{
+	my ($name) = @_;
+	my @values = map { $_->{payload} ? value($_) : { op => 'tombstone' } } consume("$name.public.$name");
+
+	return map { join ' ', $_->{op}, $_->{after}{id} // (), sort keys %{ $_->{after} } } @values;
+}
+
+sub expect_changes
+{
+	my ($version) = @_;
+	my $columns = $version eq '1.0' ? 'email id' : 'id';
+
+	return ("c 1 $columns", "c 2 $columns", "c 3 $columns since");
+}
+
+sub await_update
+{
+	my ($node) = @_;
+
+	return wait_until { extension_version($node) eq library_version() } 'the update';
+}
+
+# A prepared transaction has read the catalog, so the update fails until that ends.
+sub work_without_update
+{
+	my ($node, $version, $tag) = @_;
+	my $slots = 'SELECT slot_name, confirmed_flush_lsn FROM pg_replication_slots ORDER BY 1';
+	my $positions = query($node, $slots);
+
+	wait_for_state($node, "${tag}_idle", 'retrying');
+	like(pipeline_field($node, "${tag}_idle", 'reason'), qr/has version \Q$version\E, and its update .* lock timeout/,
+		"the view of $version says why the update fails");
+	query($node, "SELECT kafka.produce('${tag}_meanwhile', 'value', pipeline => '${tag}_idle')");
+	fails_with($node, "ALTER TABLE ${tag}_masked RENAME email TO contact", qr/before the extension .* is updated/,
+		'no DDL takes a mask off');
+	is(query($node, $slots), $positions, 'the slots stay');
+	query($node, q(COMMIT PREPARED 'reader'));
+	return;
+}
+
+# $way: "stop" is an orderly shutdown, and "crash" leaves prepared checkpoints. So does "late", where the first tries of
+# the update fail.
 sub update_from
 {
 	my ($version, $way) = @_;
@@ -453,6 +512,7 @@ sub update_from
 	query($node, "CALL kafka.pause('$backlog')");
 	query($node, "INSERT INTO $backlog $more_rows");
 	query($node, "SELECT kafka.produce('$tag', '$_', pipeline => '$backlog')") foreach 1, 2;
+	leave_differing_topic($node, "${tag}_masked", $version);
 	leave_state_of_1_3($node, $tag) if $version ge '1.3';
 	my $forgetful = $version ge '1.4' && leave_state_of_1_4($node, $tag);
 	leave_state_of_1_5($node, $tag) if $version ge '1.5';
@@ -472,28 +532,20 @@ sub update_from
 		push @sessions, interrupt_checkpoint($node, "${tag}_$name", @interruption);
 	}
 	my $warnings = $version ge '1.2' && query($node, $list_warnings);
+	query($node, q(BEGIN; SELECT FROM kafka.pipeline; PREPARE TRANSACTION 'reader')) if $way eq 'late';
 	if   ($way eq 'stop') { $node->stop }
 	else                  { crash($node) }
 	$_->{run}->finish foreach @sessions;
 
 	# The new library finds what it has left.
 	$node->append_conf('postgresql.conf', slurp_file("$ENV{TK_STAGE}.conf"));
-	$node->append_conf('postgresql.auto.conf', "transactional_kafka.failpoints = 'recovery-start:wait'") if $way eq 'late';
 	$node->start;
-	if ($way eq 'late')
-	{
-		query($node, 'ALTER EXTENSION transactional_kafka UPDATE');
-		set_failpoint($node, '');
-	}
+	work_without_update($node, $version, $tag) if $way eq 'late';
+	await_update($node);
 	query($node, "CALL kafka.resume('$backlog')");
 	send_more($node, $backlog_rows + 1, @pipelines);
 	has_all_rows_once($node, $copied) if $version ne '1.0';
 
-	if ($way ne 'late')
-	{
-		is(extension_version($node), $version, "all that was done with the catalog of $version");
-		query($node, 'ALTER EXTENSION transactional_kafka UPDATE');
-	}
 	is(query($node, 'SET ROLE reader; SELECT count(*) > 0 FROM kafka.checkpoint'), 't', 'a grant still shows rows');
 	query($node, 'REVOKE SELECT ON kafka.checkpoint FROM reader');
 	has_objects_of_new_installation($node, 'postgres', "a database that was updated from $version");
@@ -514,6 +566,93 @@ sub update_from
 	has_all_rows_once($node, $copied) if $version ne '1.0';
 	is_deeply([ map { $_->{payload} } consume($tag) ], [ 1 .. 3 ], 'the records of produce() come once');
 	is((values_of('source.version', consume("$idle.public.$idle")))[-1], extension_version($node), 'the new library sends');
+	is_deeply([ map { $_->{payload} } consume("${tag}_meanwhile") ], ['value'], 'so does the one from before the update')
+	  if $way eq 'late';
+	query($node, "INSERT INTO ${tag}_masked VALUES (3, 'secret')");
+	settle($node, "${tag}_masked");
+	is_deeply([ list_changes("${tag}_masked") ], [ expect_changes($version) ],
+		'the update has sent no row again, deleted no key and revealed no column');
+	$node->stop;
+	return;
+}
+
+# The standby gets the new library first, and then takes over with a backlog.
+sub update_by_standby
+{
+	my ($version) = @_;
+	my $name = 'standby_' . $version =~ tr/./_/r;
+	my $node = do { local $ENV{TK_STAGE} = "$ENV{TK_RELEASES}/$version"; new_node("${name}_primary") };
+
+	create_server($node);
+	begin_pipeline($node, $name, '');
+	my $standby = new_standby($node, $name, $name);
+
+	$standby->append_conf('postgresql.conf', slurp_file("$ENV{TK_STAGE}.conf"));
+	$standby->restart;
+	wait_until { pipeline_field($standby, $name, 'reason') =~ /has version \Q$version\E/ } 'the state of the standby';
+	send_more($node, 2, $name);
+	query($node, "CALL kafka.pause('$name'); INSERT INTO $name VALUES (3)");
+	$node->wait_for_catchup($standby);
+	is(query($standby, 'SELECT count(*) FROM pg_replication_slots'), 1, "a standby keeps its slot on the catalog of $version");
+	$node->stop;
+	$standby->promote;
+	query($standby, "CALL kafka.resume('$name')");
+	send_more($standby, 4, $name);
+	$standby->stop;
+	return;
+}
+
+# The administrator has given all functions to one role, so the dump names each signature of its version.
+sub restore_dump_of
+{
+	my ($version) = @_;
+	my $name = 'dump_' . $version =~ tr/./_/r;
+	my $dump = PostgreSQL::Test::Utils::tempdir() . '/old.dump';
+	my $node = do { local $ENV{TK_STAGE} = "$ENV{TK_RELEASES}/$version"; new_node($name) };
+	my $guarded = q(FROM pg_proc WHERE pronamespace = 'kafka'::regnamespace AND proname IN (TABLE guarded));
+	my $list_rights = q(SELECT DISTINCT proname, has_function_privilege('public', oid, 'EXECUTE'), )
+	  . "has_function_privilege('operator', oid, 'EXECUTE') $guarded ORDER BY 1";
+
+	create_server($node);
+	leave_differing_topic($node, $name, $version);
+	query($node, <<"SQL");
+CALL kafka.pause('$name');
+CREATE ROLE operator;
+CREATE TABLE guarded AS SELECT proname FROM pg_proc WHERE proname ~ '^(create|alter|resync)_(relay|pipeline)|debezium';
+GRANT EXECUTE ON ALL ROUTINES IN SCHEMA kafka TO operator;
+SELECT format('REVOKE ALL ON ROUTINE %s FROM PUBLIC', oid::regprocedure) $guarded \\gexec
+SQL
+	my $rights = query($node, $list_rights);
+
+	system_or_bail('pg_dump', '-Fc', '-f', $dump, '-d', $node->connstr('postgres'));
+	$node->append_conf('postgresql.conf', slurp_file("$ENV{TK_STAGE}.conf"));
+	$node->restart;
+	await_update($node);
+	is(query($node, $list_rights), $rights, "the update from $version keeps the grants");
+	system_or_bail('pg_dump', '-Fc', '-f', "$dump.again", '-d', $node->connstr('postgres'));
+	foreach my $copy ([ restored => $dump, $version ], [ again => "$dump.again", 'the updated database' ])
+	{
+		my ($database, $file, $origin) = @$copy;
+
+		query($node, "CREATE DATABASE $database");
+		$node->command_ok([ 'pg_restore', '--exit-on-error', '-d', $node->connstr($database), $file ],
+			"a dump of $origin can be restored");
+		is(query($node, $list_rights, database => $database), $rights, '… with its grants');
+		is(pipeline_field($node, $name, 'options', database => $database), pipeline_field($node, $name, 'options'),
+			'… and with the options that the update gives');
+	}
+
+	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "SET client_min_messages = error; CALL kafka.resume('$name')", database => 'restored');
+	query($node, "SELECT kafka.wait_for_snapshots('$name'); INSERT INTO $name VALUES (3, 'secret'); "
+		  . "SELECT kafka.checkpoint('$name')", database => 'restored');
+	my @changes = list_changes($name);
+	is_deeply([ grep { !/^r / } @changes ], [ expect_changes($version) ], 'its pipeline sends, and deletes no key');
+	unlike("@changes", qr/email/, '… and keeps its mask') if $version ne '1.0';
+
+	query($node, "DROP OWNED BY operator; SELECT format('GRANT EXECUTE ON ROUTINE %s TO PUBLIC', oid::regprocedure) "
+		  . "$guarded \\gexec", database => 'restored');
+	has_objects_of_new_installation($node, 'restored', 'without the grants, the restored database');
 	$node->stop;
 	return;
 }
@@ -521,6 +660,8 @@ sub update_from
 foreach my $version (sort split ' ', $ENV{TK_VERSIONS})
 {
 	update_from($version, $_) foreach qw(stop crash late);
+	update_by_standby($version) if $version ne '1.0';
+	restore_dump_of($version);
 }
 
 done_testing();

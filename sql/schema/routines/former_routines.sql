@@ -1,0 +1,23 @@
+-- The functions and procedures that earlier releases had.  An update drops them (sql/migrations/finish.sql), and the
+-- grants in older dumps name them (src/sql/api/former_routines.c).  If one has a successor, that has the same name, and
+-- gets its grants.
+CREATE FUNCTION kafka.former_routines(OUT name name, OUT arguments text, OUT has_successor boolean)
+RETURNS SETOF record LANGUAGE sql STABLE
+BEGIN ATOMIC
+	VALUES
+		('alter_relay'::name, 'name, text, text, text', true),
+		('alter_relay', 'name, jsonb, text, text, text', true),
+		('create_relay', 'name, text, text, text', true),
+		('create_relay', 'name, text, jsonb, text, text', true),
+		('from_debezium', 'text, name', true),
+		('resync_relay', 'name', true),
+		('relay_compare_options', 'jsonb, jsonb', false),
+		('relay_compare_options', 'jsonb, jsonb, integer', false),
+		('relay_compare_ruled', 'kafka.pipeline, regclass, jsonb, jsonb', false),
+		('relay_doubt', 'regclass[], text, integer, boolean', false),
+		('relay_format_partitioning', 'jsonb', false),
+		('relay_list_first_warnings', 'kafka.pipeline, text', false),
+		('relay_list_uncertain', 'text[], integer[], jsonb, jsonb, text[], text[]', false),
+		('relay_stores_new_table', 'jsonb', false);
+END;
+COMMENT ON FUNCTION kafka.former_routines() IS 'internal: the functions and procedures that earlier releases had';
