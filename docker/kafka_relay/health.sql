@@ -39,6 +39,7 @@ FROM (SELECT max(extversion) FROM pg_extension WHERE extname = 'transactional_ka
 \elif :has_extension
 	\echo unhealthy
 	\echo 'the server has not updated the extension to' :version 'yet'
+	SELECT concat_ws(': ', format('relay "%s"', relay), state, reason, hint) FROM kafka.relays;
 	SELECT concat_ws(': ', format('pipeline "%s"', pipeline), state, reason) FROM kafka.pipelines;
 \else
 	\echo unhealthy

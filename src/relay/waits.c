@@ -23,6 +23,8 @@
 #include "relay/supply/automatic.h"
 #include "relay/waits.h"
 #include "relay/watch.h"
+#include "server/catalog/members.h"
+#include "server/catalog/outdated.h"
 #include "server/oids.h"
 #include "server/relayed/relay_copies.h"
 #include "server/relayed/supplied.h"
@@ -355,6 +357,27 @@ append_text(const char *text, const char *separator, const char *more)
 	return CStringGetTextDatum(psprintf("%s%s%s", text, text[0] != '\0' && more[0] != '\0' ? separator : "", more));
 }
 
+/* The view kafka.relays of an older catalog calls kafka.live_relay() too, and must say why its update fails. */
+static void
+explain_missing_supervisor(TkRelayTrouble *trouble)
+{
+	const char *state = "standby";
+	const char *reason = "";
+	const char *hint = "";
+
+	if (tk_is_catalog_outdated())
+		state = tk_explain_outdated_catalog(&reason, &hint);
+	else if (!RecoveryInProgress())
+	{
+		state = "starting";
+		reason = "its supervisor does not run";
+		hint = "If this lasts, raise max_worker_processes and restart.";
+	}
+	tk_copy_text(trouble->state, sizeof(trouble->state), state);
+	tk_copy_text(trouble->reason, sizeof(trouble->reason), reason);
+	tk_copy_text(trouble->hint, sizeof(trouble->hint), hint);
+}
+
 /* SQL: kafka.live_relay() returns record */
 Datum
 tk_live_relay(PG_FUNCTION_ARGS)
@@ -369,14 +392,7 @@ tk_live_relay(PG_FUNCTION_ARGS)
 	if (!tk_may_see(BOOTSTRAP_SUPERUSERID))
 		PG_RETURN_NULL();
 	if (!tk_read_relay_state(&state))
-		state.trouble = RecoveryInProgress() ? (TkRelayTrouble)
-	{
-		.state = "standby"
-	} :
-		(TkRelayTrouble)
-	{
-		"starting", "its supervisor does not run", "If this lasts, raise max_worker_processes and restart."
-	};
+		explain_missing_supervisor(&state.trouble);
 
 	/* In kafka.relays mere advice would hide the reason of a table. */
 	if (state.trouble.state[0] == '\0' && state.trouble.reason[0] != '\0' &&

@@ -180,17 +180,36 @@ tk_update_catalog(void)
 	return error == NULL;
 }
 
-static bool
-has_update_failed(void)
+/* Returns a pipeline that shows why the update has failed, or NULL. */
+static TkEntryCopy *
+find_failure(void)
 {
 	ListCell   *lc;
 
 	foreach(lc, tk_copy_entries(MyDatabaseId))
 	{
 		if (((const TkEntryCopy *) lfirst(lc))->state == TK_STATE_RETRYING)
-			return true;
+			return lfirst(lc);
 	}
-	return false;
+	return NULL;
+}
+
+const char *
+tk_explain_outdated_catalog(const char **reason, const char **hint)
+{
+	TkEntryCopy *failure = tk_shared != NULL ? find_failure() : NULL;
+	TkStateText *text = palloc(sizeof(TkStateText));
+
+	if (failure != NULL && tk_refresh_copy(failure, text))
+	{
+		*reason = text->reason;
+		*hint = text->hint;
+		return tk_state_name(failure->state);
+	}
+	*reason = psprintf("the extension's catalog has version %s, and is not updated to " TK_VERSION " yet",
+					   tk_find_other_version());
+	*hint = "The primary tries the update by itself, and its log says why an attempt has failed.";
+	return tk_state_name(RecoveryInProgress() ? TK_STATE_STANDBY : TK_STATE_STARTING);
 }
 
 void
@@ -203,7 +222,7 @@ tk_await_update(void)
 		return;
 	give_up = tk_deadline_in(UPDATE_PATIENCE_MS);
 	tk_request_scout(MyDatabaseId);
-	while (tk_is_catalog_outdated() && !has_update_failed() && tk_ms_until(give_up) > 0)
+	while (tk_is_catalog_outdated() && find_failure() == NULL && tk_ms_until(give_up) > 0)
 		tk_nap(20);
 
 	/* The update's commit is visible before it has sent its invalidations, but it releases its locks afterwards. */

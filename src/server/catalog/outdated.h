@@ -15,6 +15,9 @@
  */
 extern bool tk_update_catalog(void);
 
+/* For a catalog of another version: returns the name of the state, and says why nothing runs. */
+extern const char *tk_explain_outdated_catalog(const char **reason, const char **hint);
+
 /* Waits a few seconds for the update of an older catalog, unless that has failed already, or can't succeed now. */
 extern void tk_await_update(void);
 
