@@ -83,6 +83,7 @@ class RelayStep:
         self.row, self.present_conninfo = next(iter(session.run(READ_RELAY)), ({}, None))
         self.present = defaults.OF_RELAY | self.row.get("options", {}) | self.row
         self.memory = session.recall() if self.row else {}
+        self.old_defaults: Options = self.row.get("old_defaults", {})  # find_lost() sets those of a successor
 
         # An address that SQL has set stays until the file gets another one.
         self.address, self.present_address = digest_address(self.conninfo), digest_address(self.present_conninfo)
@@ -124,7 +125,7 @@ class RelayStep:
     def list_changes(self) -> list[str]:
         if not self.row:
             shown = {key: defaults.OF_RELAY[key] for key in ALWAYS_SHOWN} | self.wanted.options
-            return [f"+ {key}: {show(value)}" for key, value in shown.items()]
+            return [f"+ {key}: {show(value)}" for key, value in omit(shown, self.find_old_defaults()).items()]
         patterns = {"include": self.wanted.include, "exclude": self.wanted.exclude or None}
         changes = {key: value for key, value in patterns.items() if value != self.row[key]} | self.find_changes()
         return ["~ url"] * (self.conninfo != self.present_conninfo) + [
@@ -132,7 +133,7 @@ class RelayStep:
 
     def find_old_defaults(self) -> Options:
         """Returns the defaults of an earlier release that the relay keeps, and that the file doesn't name."""
-        return omit(self.row.get("old_defaults", {}), self.wanted.options)
+        return omit(self.old_defaults, self.wanted.options)
 
     def list_set_by_sql(self) -> list[str]:
         if not self.row:
@@ -189,7 +190,11 @@ class RelayStep:
     def find_lost(self, conninfo: str) -> LostRelay | None:
         if not self.will_adopt(conninfo):
             return None
-        return LostRelay(self.session, self.wanted, conninfo, defaults.OF_RELAY | self.options)
+        lost = LostRelay(self.session, self.wanted, conninfo, defaults.OF_RELAY | self.options)
+        self.old_defaults = self.session.fetch("SELECT old_defaults FROM kafka.convert_options('relay', %s, %s)",
+                                               self.wanted.options, lost.note)
+        self.present |= self.old_defaults
+        return lost
 
     def choose_first_patterns(self, lost: LostRelay | None) -> tuple[str, str]:
         """Returns "include" and "exclude" for create_relay(), which compares their texts with the lost relay's."""

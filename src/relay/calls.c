@@ -20,10 +20,8 @@
 #include "relay/readiness.h"
 #include "relay/source.h"
 #include "relay/supervisor.h"
-#include "relay/supply/automatic.h"
 #include "relay/upgrade.h"
 #include "relay/waits.h"
-#include "server/catalog/members.h"
 #include "server/catalog/outdated.h"
 #include "server/options/patterns.h"
 #include "server/pg_compat.h"
@@ -183,16 +181,6 @@ change_patterns(TkRelay *relay, const char *include, const char *exclude)
 	check_patterns(relay);
 }
 
-static void
-require_version(bool has_version, const char *version, const char *option)
-{
-	if (!has_version)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("option \"%s\" needs version %s of extension transactional_kafka", option, version),
-				 errhint("Run ALTER EXTENSION transactional_kafka UPDATE.")));
-}
-
 /*
  * Returns the other options, which the source knows too.  A mere word, such as "false" in quotes or a name without its
  * schema, would match no table.
@@ -216,14 +204,6 @@ take_store(TkRelay *relay, const char *given)
 				 errhint("Use true or false without quotes, \"auto\", or a regular expression for the whole of "
 						 "schema.table, such as \"public[.](orders|users)\".")));
 	check_pattern(tk_text_at(parts, 0, 3), "store");
-	if (relay->store != NULL && strcmp(relay->store, "\"auto\"") == 0)
-		require_version(tk_knows_auto(), "1.7", "store");
-	if (relay->store != NULL && !OidIsValid(tk_own_table("relay_supply")))
-	{
-		if (strcmp(relay->store, "true") != 0)
-			require_version(relay->keeps_notes, "1.6", "store");
-		relay->store = NULL;
-	}
 	return tk_text_at(parts, 0, 0);
 }
 
@@ -245,8 +225,6 @@ take_handover(TkRelay *relay, const char *given)
 		relay->confirms_kafka = tk_bool_at(parts, 0, 1);
 	if (relay->id == NULL && tk_text_at(parts, 0, 2) != NULL)
 		relay->adopts = tk_bool_at(parts, 0, 2);
-	if (relay->confirms_kafka || relay->adopts)
-		require_version(relay->keeps_notes, "1.6", relay->adopts ? "adopt" : "confirm");
 	return tk_text_at(parts, 0, 0);
 }
 
@@ -353,6 +331,17 @@ check_new_relay(TkRelay *relay)
 				 errhint("%s", tk_text_at(lacks, 0, 1))));
 }
 
+/* Gives a successor the old defaults of the lost relay, except those that "given" names, and returns them as JSON. */
+static const char *
+inherit_old_defaults(TkRelay *relay, const char *given)
+{
+	TkTextRows	kept = tk_relay_query("SELECT old_defaults FROM kafka.convert_options('relay', $1::jsonb, $2::jsonb)",
+									  TK_ARGS(given, relay->lost_note != NULL ? relay->lost_note : "{}"));
+
+	(void) take_own_options(relay, tk_text_at(kept, 0, 0));
+	return tk_text_at(kept, 0, 0);
+}
+
 /* The row is durable before anything is made at the source, so that somebody can always remove that. */
 static void
 define_relay(const TkRelay *relay, const char *old_defaults)
@@ -384,12 +373,10 @@ warn_of_generated_columns(const char *name)
 				 errhint(TK_GENERATED_HINT)));
 }
 
-/* A catalog of version 1.4 lacks the column, and so its calls can't be repeated. */
 static void
 mark_unfinished(bool is_unfinished)
 {
-	if (OidIsValid(tk_own_table("relay_range")))
-		(void) tk_relay_query("UPDATE kafka.relay SET unfinished = $1::boolean", TK_ARGS(is_unfinished ? "on" : "off"));
+	(void) tk_relay_query("UPDATE kafka.relay SET unfinished = $1::boolean", TK_ARGS(is_unfinished ? "on" : "off"));
 	tk_relay_commit();
 }
 
@@ -402,9 +389,8 @@ is_repeated_call(const TkRelay *relay)
 	return existing != NULL && existing->created && existing->conninfo != NULL && relay->conninfo != NULL &&
 		strcmp(existing->conninfo, relay->conninfo) == 0 && strcmp(existing->options, relay->options) == 0 &&
 		existing->login == relay->login &&
-		tk_relay_query("SELECT FROM kafka.relay r WHERE to_jsonb(r) -> 'unfinished' = 'true' "
-					   "AND (name, include, exclude) IS NOT DISTINCT FROM ($1, $2, $3) "
-					   "AND store = $4::jsonb",
+		tk_relay_query("SELECT FROM kafka.relay WHERE unfinished AND store = $4::jsonb "
+					   "AND (name, include, exclude) IS NOT DISTINCT FROM ($1, $2, $3)",
 					   TK_ARGS(relay->name, relay->include, relay->exclude, relay->store)).nrows > 0;
 }
 
@@ -513,8 +499,8 @@ tk_create_relay(PG_FUNCTION_ARGS)
 	}
 	take_over_from_supervisor();
 	check_new_relay(relay);
-	old_defaults = "{}";
 	tk_check_source(relay);
+	old_defaults = inherit_old_defaults(relay, given);
 	if (!tk_try_lock_relay(TK_RELAY_CREATOR))
 		elog(ERROR, "another session is creating a relay");
 	define_relay(relay, old_defaults);

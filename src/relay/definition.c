@@ -27,7 +27,6 @@ tk_make_relay(const char *name)
 	relay->name = name;
 	relay->prefix = psprintf(TK_RELAY_PREFIX "%s", name);
 	relay->include = ".*";
-	relay->keeps_notes = true;
 	relay->options = TK_RELAY_DEFAULT_OPTIONS;
 	return relay;
 }

@@ -32,10 +32,10 @@ typedef struct TkRelay
 	const char *store;			/* that option as JSON, if a call has given it */
 	const char *role;			/* with which it logs in at the source; NULL: that is the administrator */
 	bool		created;
-	bool		keeps_notes;	/* the catalog has version 1.6 or later */
 	bool		confirms_kafka;
 	bool		adopts;			/* it takes the slot of a lost relay, and has not passed that slot's backlog yet */
 	bool		awaits_heirs;	/* ... and its stream must not begin yet */
+	const char *lost_note;		/* in create_relay(): that relay's note on itself, or NULL */
 	XLogRecPtr	backlog_end;
 	bool		is_released;	/* it has no stream while its source is upgraded */
 	Oid			subscription;	/* Invalid: somebody has dropped it */

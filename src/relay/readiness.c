@@ -29,6 +29,8 @@ PG_FUNCTION_INFO_V1(tk_relay_list_source);
 	"ARRAY(SELECT body -> 'note' || jsonb_build_object('seen_as', (" TK_SELECT_TABLE_NAMES " AND c.oid = " \
 	"coalesce(pg_partition_root(id), id))) FROM kafka_relay_NAME.message, CAST(body #>> '{note, oid}' AS oid) id " \
 	"WHERE NOT body ? 'until' AND body #>> '{note, is}' IN ('relay', 'pipeline', 'table'))"
+#define FIND_LOST_NOTE \
+	"SELECT body -> 'note' FROM kafka_relay_NAME.message WHERE NOT body ? 'until' AND body #>> '{note, is}' = 'relay'"
 
 /* Each row is something that the source lacks, with its remedy. */
 #define FIND_LACKS \
@@ -220,6 +222,8 @@ check_name_is_free(TkSource *source, TkRelay *relay)
 									  FIND_NAMESAKES("pg_namespace WHERE nspname = 'kafka_relay_NAME'"), TK_NO_ARGS);
 
 	relay->adopts = may_adopt && has_lost_relay(source, relay);
+	if (relay->adopts)
+		relay->lost_note = tk_text_at(tk_ask_source(source, relay, FIND_LOST_NOTE, TK_NO_ARGS), 0, 0);
 	if (found.nrows > 0 && !relay->adopts)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),

@@ -14,7 +14,8 @@
 --   relay        those of a lost relay's successor, or {}  the lost relay's note, or the row of kafka.relay
 --
 -- A row or note that has "old_defaults" is of today's release, and passes only those on.  To keep another default, add
--- a line to the VALUES.  Containers have always had today's defaults for the lines with "by_sql".
+-- a line to the VALUES.  A container's pipelines never needed the lines with "by_sql".  A relay's "adopt" has no line,
+-- because it is an argument of create_relay() that no relay stores.
 CREATE FUNCTION kafka.convert_options(subject text, given jsonb, earlier jsonb, OUT options jsonb,
 	OUT old_defaults jsonb)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
@@ -30,9 +31,8 @@ BEGIN
 		('auto_repair', CASE WHEN resyncs THEN '"rows"' ELSE '"off"' END, by_sql),
 		('follow', '"table"', by_sql),
 		('resend_history', 'true', by_sql),
-		('store', 'true', is_relay AND coalesce(earlier -> 'store', 'true') = 'true'),
-		('confirm', '"disk"', is_relay AND earlier ->> 'confirm' IS DISTINCT FROM 'kafka'),
-		('adopt', 'false', is_relay AND earlier ->> 'confirm' IS DISTINCT FROM 'kafka')
+		('store', 'true', is_relay AND earlier -> 'store' = 'true'),
+		('confirm', '"disk"', is_relay AND earlier ->> 'confirm' = 'disk')
 	) d (name, value, applies)
 	WHERE applies;
 

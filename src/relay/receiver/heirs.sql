@@ -168,8 +168,8 @@ COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline, pg_lsn) IS 'internal:
 -- Makes a new pipeline an heir if the adoption waits for its name, and returns whether it has done so.  This runs in
 -- the transaction of create_pipeline().  Another name is refused while a lost pipeline has not been created again.
 --
--- The heir gets the lost pipeline's masks, progress topic and transactional ids.  With the same ids, each of the two
--- pipelines can fence the other.
+-- The heir gets the lost pipeline's masks, old defaults, progress topic and transactional ids.  With the same ids, each
+-- of the two pipelines can fence the other.
 CREATE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -193,7 +193,11 @@ BEGIN
 	PERFORM kafka.relay_inherit_masks(p);
 	UPDATE kafka.pipeline SET options = jsonb_build_object('continue_source', lost -> 'continue_source') || options
 	WHERE pipeline_id = id AND lost ? 'continue_source';
-	UPDATE kafka.pipeline SET has_source_defaults = (lost ? 'source_defaults') IS TRUE WHERE pipeline_id = id;
+	UPDATE kafka.pipeline SET (options, old_defaults) = (
+		SELECT c.options, c.old_defaults FROM kafka.relay r, kafka.convert_options(
+			CASE WHEN r.adoption -> 'reviews' ? p.name THEN 'container' ELSE 'heir' END, pipeline.options,
+			coalesce(lost, '{}')) c)
+	WHERE pipeline_id = id;
 	UPDATE kafka.pipeline_state
 	SET progress_topic = lost ->> 'progress_topic', prefix = lost ->> 'prefix',
 		pool_size = (lost -> 'pool_size')::integer

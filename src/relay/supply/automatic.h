@@ -18,6 +18,4 @@ extern bool tk_stores_automatically(void);
 /* Measures the tables that have a new description, and chooses the stored tables.  Commits. */
 extern void tk_choose_stored(const TkRelay *relay);
 
-#define tk_knows_auto() true
-
 #endif							/* TK_RELAY_SUPPLY_AUTOMATIC_H */

@@ -79,7 +79,7 @@ create($old, qw(rs_schema rs_replace rs_proto));
 
 # The migration marks the pipelines of 1.7 like this.
 query($old, "CALL kafka.pause('$_')") foreach qw(rs_schema rs_replace);
-query($old, 'UPDATE kafka.pipeline SET has_source_defaults = false');
+query($old, 'UPDATE kafka.pipeline SET has_source_defaults = false, old_defaults = NULL');
 query($old, "CALL kafka.resume('$_')") foreach qw(rs_schema rs_replace);
 migrate($old, "$order; INSERT INTO members VALUES (1); INSERT INTO trailing_drop VALUES (1)");
 my %keys = map { $_ => describe_last($_)->[0] } qw(rs_schema rs_replace);

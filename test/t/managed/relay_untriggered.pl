@@ -1,9 +1,8 @@
-# A source without a superuser and without event triggers.  A relay made by hand moves to such a relay.
+# A source without a superuser and without event triggers.  A pipeline moves there from the user's subscription.
 use strict;
 use warnings;
 
 use ManagedSource;
-use Manual qw(read_resubscription);
 use Test::More;
 use TransactionalKafka;
 
@@ -34,12 +33,9 @@ RESET ROLE;
 ALTER ROLE reader REPLICATION;
 SQL
 
-my ($subscribe, $is_copied) = read_resubscription();
-query($by_hand, "$notes; " . $subscribe =~ s/host=source dbname=shop/$address/r);
-wait_until { logged($by_hand, qr/would be affected by row-level security/) } 'the refusal';
-is(query($by_hand, $is_copied), 'f', "the manual's subscription copies no table whose rows are hidden");
 query($source, 'ALTER ROLE reader BYPASSRLS');
-wait_until { query($by_hand, $is_copied) eq 't' } 'the copy';
+query($by_hand, "$notes; CREATE SUBSCRIPTION relay CONNECTION " . quote($address) . ' PUBLICATION relay');
+wait_until { query($by_hand, q(SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel)) eq 't' } 'the copy';
 create_pipeline($by_hand, 'rn', options => { include => '.*', topic_partitions => 1 });
 
 like(try_sql($relay, "$create, options => '$_')"), qr/invalid options.*"event_triggers": true/s, "refused: $_")
@@ -60,7 +56,7 @@ migrate('DROP PUBLICATION relay; DELETE FROM notes WHERE id = 3');
 catch_up($relay);
 create_pipeline($relay, 'rn', options => { include => '.*', auto_repair => 'all', topic_partitions => 1 });
 query($relay, q(CALL kafka.repair('rn', delete_stale => true)));
-is_deeply(fold_topic('rn.public.notes'), [ '{"id":1,"n":0}', '{"id":2,"n":0}' ], 'a relay made by hand moves');
+is_deeply(fold_topic('rn.public.notes'), [ '{"id":1,"n":0}', '{"id":2,"n":0}' ], 'the pipeline has moved');
 
 is(migrate(<<'SQL'), '', 'a key is replaced in one statement');
 ALTER TABLE notes ADD v numeric DEFAULT 0.5, DROP CONSTRAINT notes_pkey, ADD PRIMARY KEY (id, n);

@@ -39,8 +39,10 @@ foreach my $case (
 	[ 'a successor of an upgraded pipeline', 'container', '{"follow": "name"}', qq({"old_defaults": {$old}}),
 		'"auto_repair": "off", "resend_history": true', '"follow": "name"' ],
 	[ 'a relay with the defaults', 'relay', '{}', '{"store": true, "confirm": "disk"}',
-		'"store": true, "confirm": "disk", "adopt": false' ],
-	[ 'a relay without notes', 'relay', '{"adopt": true}', '{}', '"store": true, "confirm": "disk"', '"adopt": true' ],
+		'"store": true, "confirm": "disk"' ],
+	[ 'a successor that names an option', 'relay', '{"confirm": "kafka"}', '{"store": true, "confirm": "disk"}',
+		'"store": true', '"confirm": "kafka"' ],
+	[ 'a relay without notes', 'relay', '{}', '{}', '' ],
 	[ 'the relay of a file', 'relay', '{}', '{"store": "auto", "confirm": "kafka"}', '' ])
 {
 	my ($name, $subject, $given, $earlier, $kept, $other) = @$case;

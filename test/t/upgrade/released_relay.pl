@@ -29,6 +29,9 @@ my $list_copies = <<'SQL';
 SELECT "table", doubts, pg_relation_filenode("table") FROM kafka.relay_table WHERE "table"::text !~ '^added' ORDER BY 1
 SQL
 
+my $list_old_defaults = 'SELECT store, confirm, old_defaults FROM kafka.relay';
+my $old_defaults      = 'true|disk|{"store": true, "confirm": "disk"}';
+
 # Each call has the next number, and reads exactly two rows: the counter and its event.
 my $application = <<'SQL';
 CREATE TYPE stage AS ENUM ();
@@ -416,6 +419,69 @@ foreach my $released (qw(1.6 1.7 1.8))
 		$_->stop foreach $relay, $source;
 	};
 }
+
+# Returns the calls that have made a relay of 1.8 without options, and its pipeline. That keeps the key of a truncated
+# table, which today's defaults would delete.
+sub create_with_defaults
+{
+	start_servers($_[0], '1.8');
+	my $create = call_as_administrator() =~ s/\)$/, include => 'public[.].*')/r
+	  . qq(; CALL kafka.create_pipeline('$name', 'kafka', options => '{"include": ".*", "topic_partitions": 1}'));
+
+	query($source, 'CREATE TABLE orders (id serial PRIMARY KEY); CREATE TABLE emptied (id int PRIMARY KEY)');
+	query($relay, $create);
+	catch_up($relay);
+	query($source, 'INSERT INTO orders DEFAULT VALUES; INSERT INTO emptied VALUES (1); TRUNCATE emptied');
+	catch_up($relay);
+	await_notes($source);
+	return $create;
+}
+
+sub keeps_old_defaults
+{
+	my $list_hints = "SELECT hint FROM kafka.check('kafka', '$name') WHERE item ~ '^old defaults'";
+
+	query($source, 'INSERT INTO orders DEFAULT VALUES');
+	catch_up($relay);
+	is_deeply([ values_of('after.id', consume("$name.public.orders")) ], [ 1 .. 3 ], 'each row has come once');
+	is(query($relay, $list_old_defaults), $old_defaults, 'the relay has its old defaults');
+	is(query($relay, 'SELECT old_defaults, options @> old_defaults FROM kafka.pipeline'),
+		'{"follow": "table", "auto_repair": "off", "resend_history": true}|t', 'the pipeline has its old defaults');
+	is_deeply([ fold_topic("$name.public.emptied") ], [ ['{"id":1}'] ], 'the key of the truncated table stays');
+	query($relay, $_) foreach query($relay, $list_hints) =~ /defaults: (.*)/g;
+	is(query($relay, $list_old_defaults), '"auto"|kafka|{}', "the hint of kafka.check() gives the relay today's defaults");
+	wait_until { !@{ fold_topic("$name.public.emptied") } } 'the repair by the new defaults';
+	is(query($relay, $list_hints), '', 'no old default is left');
+	$_->stop foreach $relay, $source;
+	return;
+}
+
+subtest 'a lost relay of 1.8 without options' => sub {
+	my $create = create_with_defaults('lost_defaults');
+
+	lose_relay($relay, $source);
+	query($source, 'INSERT INTO orders DEFAULT VALUES');
+	adopt_with_new_binaries($create);
+	keeps_old_defaults();
+};
+
+subtest 'a relay of 1.8 without options, whose update fails at first' => sub {
+	create_with_defaults('failed_update');
+	query($relay, <<'SQL');
+CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'not today'; END$$;
+CREATE EVENT TRIGGER refuse ON ddl_command_start WHEN TAG IN ('ALTER EXTENSION') EXECUTE FUNCTION refuse();
+SQL
+	$relay->stop;
+	query($source, 'INSERT INTO orders DEFAULT VALUES');
+	$relay->append_conf('postgresql.conf', slurp_file("$ENV{TK_STAGE}.conf"));
+	$relay->start;
+	relay_becomes($relay, qr/^retrying\|.*version 1.8, and its update .* has failed: not today\|.*tries again/,
+		'kafka.relays says why the relay waits');
+	is(query($relay, 'SELECT count(*) FROM orders'), 1, 'the relay applies nothing meanwhile');
+	query($relay, 'DROP EVENT TRIGGER refuse');
+	wait_until { extension_version($relay) eq $current } 'the update of the catalog';
+	keeps_old_defaults();
+};
 
 # The answers of 1.6 say nothing of heartbeats, so only its moving position shows that it runs. After a switch of the
 # WAL the clone's history seems to contain that position.
@@ -851,7 +917,7 @@ END
 	is(scalar(() = consume("$name.message")), 4, 'each message has come once');
 	is(query($relay, 'SELECT DISTINCT "table" FROM kafka.pipeline_tables'), 'orders', 'the excluded table stays out');
 	is(query($relay, 'SELECT kind, reason FROM kafka.warnings'), '', 'there is no warning');
-	like($container->run_script(['plan']), qr/^0: /, 'the plan has no change');
+	like($container->run_script(['plan']), qr/^0: (?!.*(set by SQL|earlier release))/s, 'the plan has nothing to say');
 	$container->health_becomes(qr/^0: healthy/, 'the container is healthy');
 	$container->kill_all;
 	return $source->stop;
@@ -865,8 +931,8 @@ foreach my $released (qw(1.7 1.8))
 subtest "a source that a container of 1.8 has prepared: $_" => \&update_container, '1.8', $_, 'reader'
   foreach qw(kill_all lose_volume);
 
-# By variables, 1.8 has stored all tables, has confirmed what its disk had, and has repaired no topic. So the key of the
-# truncated table must stay, and only a volume that is kept can have a backlog.
+# By variables, 1.8 has stored all tables, and has confirmed what its disk had. So only a volume that is kept can have a
+# backlog.
 sub update_container_by_variables
 {
 	my ($interrupt) = @_;
@@ -884,20 +950,20 @@ sub update_container_by_variables
 	query($source, <<"SQL");
 CREATE TABLE orders (id serial PRIMARY KEY, card text DEFAULT '4111');
 CREATE TABLE secrets AS SELECT 1 AS id;
-CREATE TABLE emptied AS SELECT 1 AS id;
+CREATE TABLE idle AS SELECT 1 AS id;
 ALTER TABLE secrets ADD PRIMARY KEY (id);
-ALTER TABLE emptied ADD PRIMARY KEY (id);
+ALTER TABLE idle ADD PRIMARY KEY (id);
 $insert;
 SQL
 	$container->choose_release($version);
 	$container->start;
 	$container->health_becomes(qr/^0: /, '1.8 applies the variables');
 	catch_up($relay);
-	query($source, "$insert; TRUNCATE emptied");
+	query($source, $insert);
 	catch_up($relay);
 	await_notes($source);
 	is_still_old();
-	my ($copies, @emptied) = (query($relay, $list_copies), list_changes("$name.public.emptied"));
+	my $copies = query($relay, $list_copies);
 	hold_in_volume($insert) if $is_kept;
 	$container->$interrupt;
 	query($source, $insert);
@@ -913,14 +979,17 @@ SQL
 	is_deeply([ map { [ @{ value($_) }{qw(op after)} ] } consume("$name.public.orders") ],
 		[ map { [ $_ == 1 ? 'r' : 'c', { id => $_ } ] } 1 .. ($is_kept ? 5 : 4) ],
 		'each row has come once, without the hidden column');
-	is_deeply([ list_changes("$name.public.emptied") ], \@emptied, 'the key of the truncated table stays');
-	is(query($relay, q(SELECT options ->> 'auto_repair' FROM kafka.pipelines)), 'off', 'no repair will delete that key');
-	is(query($relay, 'SELECT "table"::text FROM kafka.pipeline_tables ORDER BY 1'), "emptied\norders",
+	is_deeply([ list_changes("$name.public.idle") ], ['{"id":1} r null {"id":1}'], 'an idle table gets no record');
+	is(query($relay, $list_old_defaults), $old_defaults, 'the relay keeps the defaults of the variables');
+	is(query($relay, 'SELECT "table"::text FROM kafka.pipeline_tables ORDER BY 1'), "idle\norders",
 		'the excluded table stays out');
 	has_copies($relay, $source, 'the relay still stores its tables');
 	is(query($relay, $list_copies), $copies, 'no copy was in doubt or rewritten') if $is_kept;
-	is(query($relay, 'SELECT "table", kind FROM kafka.warnings'), 'emptied|truncated', 'there is no new warning');
-	like($container->run_script(['plan']), qr/^0: /, 'the plan has no change');
+	is(query($relay, 'SELECT "table", kind FROM kafka.warnings'), '', 'there is no warning');
+	my $plan = $container->run_script(['plan']);
+	like($plan, qr/^0: .*earlier release .*: store: true\n.*earlier release .*: confirm: "?disk/s,
+		'the plan has no change, and lists the old defaults');
+	unlike($plan, qr/set by SQL/, 'the plan shows no old default as set by SQL');
 	$container->health_becomes(qr/^0: healthy/, 'the container is healthy');
 	$container->kill_all;
 	return $source->stop;
