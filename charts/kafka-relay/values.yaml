@@ -25,7 +25,7 @@ envFrom: []
 # Kubernetes lets no upgrade change these three values. To change one, delete the StatefulSet first; its claim stays.
 persistence:
   # Without a volume each new pod goes on from the source and Kafka. That needs "confirm: kafka" and "adopt: true"
-  # below "source", which are the file's defaults. The node's disk then needs the room. A takeover from a connector
+  # below "source", which are the defaults. The node's disk then needs the room. A takeover from a connector
   # needs the volume until its pipeline has "start_offset" and sends.
   enabled: true
   size: 20Gi
