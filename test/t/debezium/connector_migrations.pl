@@ -65,6 +65,7 @@ create_pipeline(
 	publication => 'dbz_publication',
 	options     => {
 		include  => '(renames|drop_.*)[.]t',
+		follow   => 'table',
 		snapshot => 'none',
 		tables   => { map { ("$_.t" => { columns => [qw(id n)] }) } qw(renames drop_rename drop_create) }
 	});

@@ -67,7 +67,7 @@ sub goes_on
 
 	query($node, 'INSERT INTO orders VALUES (' . ++$sent . ')');
 	query($node, q(SELECT kafka.checkpoint('victims')));
-	return is_deeply([ values_of('after.id', consume('victims.public.orders')) ], [ 1 .. $sent ], "$why: the pipeline sends on, each row once");
+	return is_deeply([ grep { $_ != -1 } values_of('after.id', consume('victims.public.orders')) ], [ 1 .. $sent ], "$why: the pipeline sends on, each row once");
 }
 goes_on('at first');
 
@@ -187,6 +187,9 @@ attack 'WAL that can\'t be read is given up by accept_position(), with a new slo
 	set_failpoint($node, '');
 	settle($node, 'victims');
 	goes_on('a new slot');
+
+	my $count_lost = sub { scalar grep { $_ == -1 } values_of('after.id', consume('victims.public.orders')) };
+	is(wait_until(\&$count_lost, 'the repair'), 1, '… and the automatic repair sends the row that was given up, once');
 };
 
 attack 'drop_pipeline() holds nobody up when it is done' => sub {

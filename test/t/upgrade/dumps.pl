@@ -209,13 +209,13 @@ CREATE PUBLICATION everything FOR ALL TABLES WITH (publish_via_partition_root);
 SQL
 my $omit = { mask => { email => 'omit' } };
 create_pipeline($node, 'dumps_follows', @migrated,
-	options => { include => 'public\.(t|u|parted|part)', follow => 'name', tables => { t => $omit, part => $omit } });
+	options => { include => 'public\.(t|u|parted|part)', tables => { t => $omit, part => $omit } });
 create_pipeline($node, 'dumps_matches', @migrated,
-	options => { include => 'public\.(t|early)', tables => { t => $omit, early => $omit } });
+	options => { include => 'public\.(t|early)', follow => 'table', tables => { t => $omit, early => $omit } });
 create_pipeline($node, 'dumps_altered', @migrated,
-	options => { include => 'public\.early', tables => { early => $omit } });
+	options => { include => 'public\.early', follow => 'table', tables => { early => $omit } });
 create_pipeline($node, 'dumps_all', publication => 'everything', @migrated,
-	options => { include => 'public\.t', follow => 'name', tables => { t => $omit } });
+	options => { include => 'public\.t', tables => { t => $omit } });
 query($node, 'ALTER TABLE parted ATTACH PARTITION part DEFAULT', @migrated);
 query($node, 'DROP TABLE early; CREATE TABLE early (LIKE t INCLUDING ALL)', @migrated);
 run_client('a dump with patterns', 'pg_dump', '-Fc', '-f', $dump, '-d', $node->connstr('migrated'));
@@ -245,7 +245,7 @@ is_deeply([ sort { $a->{id} <=> $b->{id} } values_of('after', consume($_)) ], [ 
   foreach qw(dumps_follows.public.u dumps_follows.public.t dumps_follows.public.parted dumps_all.public.t);
 is( query($node, q(SELECT pipeline, "table" FROM kafka.pipeline_tables ORDER BY 1, "table"::text), @migrated),
 	"dumps_all|t\ndumps_follows|parted\ndumps_follows|t\ndumps_follows|u",
-	'without the option follow, no successor of a masked table joins, also if it is older than the dump');
+	'with "follow": "table", no successor of a masked table joins, also if it is older than the dump');
 is( query($node, q(SELECT pipeline, "table", kind FROM kafka.warnings ORDER BY "table"::text, 1), @migrated),
 	"dumps_altered|early|not_sent\ndumps_matches|early|not_sent\ndumps_matches|t|not_sent", '... and each has a warning');
 query($node, <<'SQL', @migrated);

@@ -119,7 +119,7 @@ settle($standby, 'outdated');
 my @records = consume('outdated.shop.people');
 is_deeply([ values_of('after', @records) ], [ map { +{ id => $_, mood => undef } } 1 .. 4 ],
 	'each row has come once, and the masked column never');
-is_deeply([ map {"$_->{payload} @{ $_->{headers} }"} consume('outdated_events') ], ['first while outdated'],
+is_deeply([ map {"$_->{payload} @{ $_->{header_list} }"} consume('outdated_events') ], ['first while outdated'],
 	'so has the record of produce(), with its header');
 
 #
