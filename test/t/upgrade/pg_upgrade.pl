@@ -55,8 +55,12 @@ sub resume
 }
 
 create_server($old);
-table_pipeline($old, 'sold');
-table_pipeline($old, 'rested');
+
+# The warnings of these pipelines stay, so that the test can read them and follow their hints.
+foreach my $name (qw(sold rested))
+{
+	table_pipeline($old, $name, options => { auto_repair => 'off' });
+}
 
 # Version 1.1 has stored values that CREATE SERVER refuses.
 create_server($old, name => 'misread');
@@ -311,10 +315,12 @@ my $setting = q(SELECT relreplident FROM pg_class WHERE oid = 'indexed'::regclas
 is(query($new, "$setting; ALTER TABLE indexed ALTER id DROP NOT NULL; DELETE FROM indexed; $setting"), "i\nf",
 	'a replica identity of the pipeline is kept, and still gives way');
 
-# The gap still needs the operator's consent.
+# The gap still needs the operator's consent. After that, the automatic repair sends the lost row.
 resume_stops($new, 'slotless', 'slot_lost', 'was dropped');
-query($new, q(CALL kafka.accept_position('slotless', pg_current_wal_flush_lsn()); INSERT INTO slotless VALUES (3)));
-is_sent('slotless', [ 1, 3 ]);
+query($new, q(CALL kafka.accept_position('slotless', pg_current_wal_flush_lsn())));
+is_sent('slotless', [ 1, 2 ]);
+query($new, 'INSERT INTO slotless VALUES (3)');
+is_sent('slotless', [ 1 .. 3 ]);
 
 #
 # The old server was started again by mistake
