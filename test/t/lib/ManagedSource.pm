@@ -149,13 +149,17 @@ sub catch_up
 sub relay_becomes
 {
 	my ($relay, $pattern, $name) = @_;
-	my $shown;
+	my ($shown, $hint);
 
-	wait_until { ($shown = query($relay, 'SELECT state, reason, hint FROM kafka.relays')) =~ $pattern }
+	# A pattern in the reason or the hint may have a "|" too.
+	wait_until {
+		($shown, $hint) = split /\x1f/, query($relay, 'SELECT state, reason, concat(chr(31), hint) FROM kafka.relays'), 2;
+		($shown .= $hint //= '') =~ $pattern;
+	}
 	sub { "\"$name\"; the relay shows: $shown" };
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	Test::More::like($shown, $pattern, $name);
-	return $shown =~ s/.*\|//sr;
+	return $hint;
 }
 
 sub run_hint

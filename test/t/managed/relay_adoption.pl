@@ -1,5 +1,5 @@
 # A new relay, with a role of its own, adopts the slot of a lost one: what it sends, hides, warns of and waits for.
-# relay_losses.pl counts the changes under load.
+# Without auto_repair the warnings stay. relay_losses.pl counts the changes under load.
 use strict;
 use warnings;
 
@@ -17,7 +17,7 @@ my $adopt   = "CALL kafka.create_relay('ra', $address, options => '{$options, \"
 my $slot    = q(FROM pg_replication_slots WHERE slot_name = 'kafka_relay_ra');
 my $filters = $relay->pg_version >= 15;
 my $create  = q(CALL kafka.create_pipeline('ra', 'kafka', options => '{"include": "public.*", "topic_partitions": 1,
-	"column_rules": [{"pattern": ".*[.]email", "mask": "omit"}],
+	"column_rules": [{"pattern": ".*[.]email", "mask": "omit"}], "auto_repair": "off",
 	"tables": {"outbox": {"route": "outbox"}, "whole": {"key": ["id", "v"]}}}'));
 my $narrow = q(SELECT kafka.set_table('ra', 'narrow', '{"where": "id < 777000"}'));
 

@@ -222,7 +222,7 @@ is(query($relay, 'SELECT octet_length(accents::text) FROM accents'), "4\n4", 'cl
 
 query($source, q(CREATE OR REPLACE FUNCTION kafka_relay_rs.version() RETURNS text LANGUAGE sql RETURN '10.0'));
 like(relay_becomes($relay, qr/^failed\|.*message of version 10\.0/, 'a newer message is refused, whatever is logged'),
-	qr/Install version 2\.10/, '... with a hint');
+	qr/Install version 10\.0/, '... with a hint');
 
 # This session stands for a failed worker that still has the origin. The log has each new reason after its error.
 my $origin = open_session($relay);

@@ -242,8 +242,10 @@ is_deeply([ grep { $lsns[$_] <= $lsns[ $_ - 1 ] } 1 .. $#lsns ], [], 'source.lsn
 is(scalar(grep { exists $_->{after}{email} } @records), 0, 'the mask has held all the time');
 
 #
-# Somebody writes after all. The adoptions must not have given stale keys an excuse.
+# Somebody writes after all. The adoptions must not have given stale keys an excuse. Without auto_repair the
+# warnings stay.
 #
+query($relay, q(SELECT kafka.alter_pipeline(name, '{"auto_repair": "off"}') FROM kafka.pipeline));
 my $kept = q(SELECT count(*) FROM kafka.kept_keys WHERE topic = 'ru.public.expired');
 is(query($relay, $kept), 0, 'the topic keeps no keys');
 release_source($relay);

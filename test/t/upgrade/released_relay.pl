@@ -450,10 +450,7 @@ sub keeps_old_defaults
 	is_deeply([ fold_topic("$name.public.emptied") ], [ ['{"id":1}'] ], 'the key of the truncated table stays');
 	query($relay, $_) foreach query($relay, $list_hints) =~ /defaults: (.*)/g;
 	is(query($relay, $list_old_defaults), '"auto"|kafka|{}', "the hint of kafka.check() gives the relay today's defaults");
-	wait_until { !@{ fold_topic("$name.public.emptied") } } 'the repair by the new defaults';
-	is(query($relay, $list_hints), '', 'no old default is left');
-	$_->stop foreach $relay, $source;
-	return;
+	return is(query($relay, $list_hints), '', 'no old default is left');
 }
 
 subtest 'a lost relay of 1.8 without options' => sub {
@@ -463,6 +460,7 @@ subtest 'a lost relay of 1.8 without options' => sub {
 	query($source, 'INSERT INTO orders DEFAULT VALUES');
 	adopt_with_new_binaries($create);
 	keeps_old_defaults();
+	$_->stop foreach $relay, $source;
 };
 
 subtest 'a relay of 1.8 without options, whose update fails at first' => sub {
@@ -481,6 +479,8 @@ SQL
 	query($relay, 'DROP EVENT TRIGGER refuse');
 	wait_until { extension_version($relay) eq $current } 'the update of the catalog';
 	keeps_old_defaults();
+	wait_until { !@{ fold_topic("$name.public.emptied") } } "today's defaults to delete the key";
+	$_->stop foreach $relay, $source;
 };
 
 # The answers of 1.6 say nothing of heartbeats, so only its moving position shows that it runs. After a switch of the
@@ -975,6 +975,9 @@ SQL
 	query($relay, "CALL kafka.resume('$name')") if $is_kept;
 	query($source, $insert);
 	catch_up($relay);
+
+	# With "confirm": "disk" a successor can't know that Kafka has all, so auto_repair compares the topics.
+	wait_until { !query($relay, 'SELECT kind FROM kafka.warnings') } 'the comparison' unless $is_kept;
 	is(extension_version($relay), $current, 'the catalog is that of this version');
 	is_deeply([ map { [ @{ value($_) }{qw(op after)} ] } consume("$name.public.orders") ],
 		[ map { [ $_ == 1 ? 'r' : 'c', { id => $_ } ] } 1 .. ($is_kept ? 5 : 4) ],
