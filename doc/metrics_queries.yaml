@@ -123,7 +123,7 @@ transactional_kafka_pipeline:
 transactional_kafka_consumers:
   query: |
     SELECT datname, pipeline,
-      coalesce(reason LIKE '%consumers may be blocked, because%', false)::integer AS blocked
+      (blocked_by IS NOT NULL)::integer AS blocked
     FROM kafka.metrics
   metrics:
     - datname:
@@ -138,8 +138,8 @@ transactional_kafka_consumers:
 
 transactional_kafka_changes:
   query: |
-    SELECT datname, pipeline, coalesce(tables, '') AS tables, (tables IS NOT NULL)::integer AS left_out
-    FROM kafka.metrics, substring(reason FROM 'changes of these tables are left out: (.*)') tables
+    SELECT datname, pipeline, coalesce(left_out_tables, '') AS tables, (left_out_tables IS NOT NULL)::integer AS left_out
+    FROM kafka.metrics
   metrics:
     - datname:
         usage: LABEL
@@ -205,7 +205,7 @@ transactional_kafka_open:
     FROM kafka.kafka_transactions
     WHERE NOT EXISTS (SELECT FROM kafka.metrics
       WHERE datname = current_database()
-        AND (state IN ('starting', 'retrying') OR reason LIKE '%blocked, because Kafka%'))
+        AND (state IN ('starting', 'retrying') OR blocked_by = 'blocked_by_kafka'))
     GROUP BY 1, 2, 3
   cache_seconds: 30
   metrics:
@@ -230,7 +230,7 @@ transactional_kafka_relay:
   query: |
     SELECT current_database() AS datname, relay, lag_seconds, source_retained_wal_bytes,
       source_wal_until_slot_lost_bytes,
-      coalesce(reason LIKE '%disk now matters%', false)::integer AS relies_on_disk
+      relies_on_disk::integer AS relies_on_disk
     FROM kafka.relays
   metrics:
     - datname:

@@ -17,7 +17,7 @@
   permission  objections, and the codes that lift them
   guards      what a change does to a pipeline, and which changes need the user's permission
   steps       the steps of a remedy: commands, and parts of the file
-  state_remedies, warning_remedies  the steps for each state, and for each kind of warning
+  state_remedies, warning_remedies  the steps for the cause of a state, and for each kind of warning
   sql_hints   replaces the hints of those errors for which a key or a subcommand exists
 
 The modules above need no server, and test/unit/relay tests them.

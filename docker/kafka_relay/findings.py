@@ -19,26 +19,6 @@ WITH RECURSIVE line (member, oid) AS (
 senders AS (SELECT member, oid FROM line JOIN pg_class USING (oid) WHERE oid = member OR relkind = 'p'
     OR oid IN (SELECT "table"::oid FROM kafka.pipeline_table WHERE options ->> 'children' = 'true'))"""
 
-READ_RELAY = """
-SELECT released IS NOT NULL AS is_released, role,
-    EXISTS (SELECT FROM kafka.relay_tables WHERE state = 'not_copied') AS has_uncopied FROM kafka.relay"""
-
-LIST_PIPELINES = """
-SELECT pipeline AS name, uuid IS NULL AS is_restored, NOT p.enabled AS is_paused,
-    EXISTS (SELECT FROM kafka.takeover t WHERE t.pipeline_id = d.pipeline_id AND start_lsn = '0/0') AS awaits_offset,
-    reason IS NOT NULL AND EXISTS (SELECT FROM kafka.relay_heir h, kafka.relay_check_heir(d, NULL) c
-        WHERE h.pipeline_id = d.pipeline_id AND kafka.relay_awaits(h) AND c.reason IS NOT NULL
-            AND NOT EXISTS (SELECT FROM kafka.relay WHERE released IS NOT NULL)) AS is_doubted_heir,
-    EXISTS (SELECT FROM kafka.relay_heir h, kafka.relay WHERE h.pipeline_id = d.pipeline_id AND kafka.relay_awaits(h)
-        AND (adoption -> 'reviews' -> d.name::text = 'null' OR EXISTS (SELECT FROM kafka.relay_list_differences(d)))
-    ) AS differs_from_lost,
-    EXISTS (SELECT FROM kafka.skipped_change s WHERE s.pipeline_id = d.pipeline_id AND skipped_at IS NULL) AS can_skip,
-    EXISTS (SELECT FROM kafka.relay WHERE confirm = 'kafka') AS confirms_kafka,
-    (SELECT greatest(confirmed_flush_lsn, (SELECT max(end_lsn) FROM kafka.checkpoints c
-        WHERE c.pipeline = p.pipeline AND c.state = 'committed'))
-    FROM pg_replication_slots s WHERE s.slot_name = p.slot_name AND wal_status <> 'lost') AS position
-FROM kafka.pipelines p JOIN kafka.pipeline d ON d.name = p.pipeline"""
-
 # The order puts the copy that needs the most attention last.
 LIST_COPIES = f"""{WITH_SENDERS}
 SELECT a.oid, state, reason, hint, inserts_only,
@@ -88,15 +68,8 @@ def to_json(steps: list[Step]) -> list[Facts]:
 
 
 def add_state_remedies(session: Session, relay: Facts | None, pipelines: list[Facts]) -> None:
-    """A relay or a pipeline that was dropped since it was listed gets the defaults."""
-    if relay:
-        fields = next(iter(session.fetch_objects(READ_RELAY)), {})
-        relay["remedy"] = to_json(state_remedies.OF_RELAY[relay["state"]](
-            state_remedies.Relay(relay["name"], relay["state"], **fields)))
-    of_pipelines = {fields.pop("name"): fields for fields in session.fetch_objects(LIST_PIPELINES)}
-    for each in pipelines:
-        each["remedy"] = to_json(state_remedies.OF_PIPELINE[each["state"]](
-            state_remedies.Pipeline(each["name"], each["state"], **of_pipelines.get(each["name"], {}))))
+    for each in [relay, *pipelines] if relay else pipelines:
+        each["remedy"] = to_json(state_remedies.list_steps(session, each["cause"], each["name"]))
 
 
 def read_copies(session: Session) -> dict[int, Copy]:

@@ -5,7 +5,6 @@ from datetime import timedelta
 
 from .problems import format_message
 from .session import Facts
-from .state_remedies import WITH_DETAIL
 from .steps import Step, format_steps, make_printable
 
 # Without a terminal
@@ -14,6 +13,8 @@ SCREEN = 120, 40
 # How many tables, other lines of a list, and warnings with their hints are tried, until the text fits
 LIMITS = (20, 5, 10), (10, 5, 10), (5, 5, 10), (5, 3, 6), (3, 2, 4), (3, 1, 3), (3, 1, 2), (3, 1, 1), (1, 1, 1)
 
+# In these states the extension's own hint may name a table, a topic or a size that the steps need.
+WITH_DETAIL = "running", "starting", "copying", "incomplete", "retrying", "failed", "slot_lost", "diverged", "fenced"
 SEE_ALL = '"kafka-relay status --all" shows all.'
 
 

@@ -8,3 +8,59 @@ ALTER TABLE kafka.pipeline ADD old_defaults jsonb,
 	ALTER has_source_defaults DROP NOT NULL, ALTER has_source_defaults DROP DEFAULT;
 ALTER TABLE kafka.relay ADD old_defaults jsonb;
 ALTER TABLE kafka.relay ALTER old_defaults SET DEFAULT '{}';
+
+-- These functions get more columns.  The views need the old ones until they are replaced, so finish.sql drops them.
+DO $$
+DECLARE
+	name name;
+BEGIN
+	FOREACH name IN ARRAY '{live, live_on_server, live_relay}'::name[] LOOP
+		IF pg_catalog.to_regprocedure('kafka.' || name || '()') IS NOT NULL THEN
+			EXECUTE pg_catalog.format('ALTER FUNCTION kafka.%I() RENAME TO %I', name, 'former_' || name);
+		END IF;
+	END LOOP;
+END $$;
+DROP FUNCTION IF EXISTS kafka.relay_check_heir(kafka.pipeline, pg_lsn);
+
+-- Version 1 has stored only the texts of a state, and has completed the calls in a hint when it showed that.  A gap
+-- without a position gets the end of what this server has sent, as in src/worker/worker.c.
+ALTER TABLE kafka.pipeline_state ADD sticky_cause text, ADD sticky_position pg_lsn;
+UPDATE kafka.pipeline_state s SET
+	sticky_cause = CASE WHEN sticky_state IN ('development', 'upgraded') THEN sticky_state
+		WHEN sticky_hint LIKE '%"adopt": true%' THEN 'needs_adoption'
+		WHEN sticky_hint LIKE '%kafka.accept_position(%' THEN CASE sticky_state
+			WHEN 'failed' THEN 'progress_topic_widened' WHEN 'fenced' THEN 'taken_over'
+			WHEN 'diverged' THEN 'kafka_differs' ELSE 'slot_gone' END
+		WHEN sticky_state = 'fenced' THEN 'clone'
+		WHEN sticky_hint LIKE 'On a copy%' THEN 'clone_without_slot'
+		WHEN sticky_reason LIKE 'record too large%' THEN 'record_too_large'
+		WHEN EXISTS (SELECT FROM kafka.skipped_change c
+			WHERE c.pipeline_id = s.pipeline_id AND skipped_at IS NULL AND stopped_at = sticky_since)
+			THEN 'record_refused'
+		ELSE 'lasting_error' END,
+	sticky_position = CASE WHEN sticky_hint LIKE '%kafka.accept_position(%' THEN coalesce(
+		substring(sticky_hint FROM 'accept_position[(]''[^'']*'', ''([0-9A-F]+/[0-9A-F]+)''')::pg_lsn,
+		greatest(stop_lsn, (SELECT end_lsn FROM kafka.checkpoint c
+			WHERE c.pipeline_id = s.pipeline_id AND state = 'committed' ORDER BY checkpoint_id DESC LIMIT 1)),
+		pg_catalog.pg_current_wal_flush_lsn()) END
+WHERE sticky_state IS NOT NULL;
+UPDATE kafka.pipeline_state s SET sticky_hint = pg_catalog.replace(pg_catalog.replace(pg_catalog.regexp_replace(
+	sticky_hint, '(kafka[.](?:resume|skip|drop_pipeline|repair|verify))[(][)]',
+	pg_catalog.format(E'\\1(%L)', p.name), 'g'),
+	'kafka.alter_pipeline(''{', pg_catalog.format('kafka.alter_pipeline(%L, ''{', p.name)),
+	'kafka.accept_position()', pg_catalog.format('kafka.accept_position(%L, %L)', p.name, sticky_position))
+FROM kafka.pipeline p WHERE p.pipeline_id = s.pipeline_id AND sticky_hint IS NOT NULL;
+
+-- A warning from before version 1.8 gets its traits (TkWarningTrait) by the words that those versions have used.
+UPDATE kafka.warning SET traits = (kind = 'not_sent' AND reason LIKE 'the key of table %')::integer
+	+ 2 * (kind = 'not_sent' AND reason LIKE 'column %')::integer
+	+ 4 * (reason LIKE '%updates and deletes %are not sent%')::integer
+	+ 8 * (reason LIKE '%table_rules gives it the options%')::integer
+	+ 16 * (hint LIKE 'If it can''t get a primary key, use %')::integer
+	+ 32 * (hint LIKE 'Another format needs new subjects%')::integer
+	+ 64 * (hint LIKE '%because a repair needs a key%' OR hint LIKE '%Let the relay store the table: %')::integer
+WHERE traits IS NULL;
+
+-- Version 1.4 has noted a type that the relay can't have only in the text of the obstacle.
+UPDATE kafka.relay_table SET description = description || '{"lacks_type": true}'
+WHERE obstacle LIKE '%can''t have its type%' AND description #> '{missing_types, 0}' IS NULL;

@@ -32,7 +32,7 @@ BEGIN
 		EXECUTE pg_catalog.format('DROP ROUTINE %s', former.routine);
 		CONTINUE WHEN NOT former.has_successor OR former.proacl IS NULL;
 		SELECT oid INTO STRICT successor FROM pg_catalog.pg_proc
-		WHERE pronamespace = 'kafka'::regnamespace AND proname = former.name AND oid NOT IN (
+		WHERE pronamespace = 'kafka'::regnamespace AND former.name IN (proname, 'former_' || proname) AND oid NOT IN (
 			SELECT coalesce(pg_catalog.to_regprocedure(pg_catalog.format('kafka.%I(%s)', name, arguments)), 0)
 			FROM kafka.former_routines());
 		IF NOT EXISTS (SELECT FROM pg_catalog.aclexplode(former.proacl) WHERE grantee = 0) THEN

@@ -87,7 +87,7 @@ tk_describe_changed_row(char op, const char *schema, const char *table, TkSpan k
 }
 
 TkSpan
-tk_make_dead_letter(const TkChangeId *id, TkDeadLetter *letter, TkSpan key, const char *reason, const char *hint)
+tk_make_dead_letter(const TkChangeId *id, TkDeadLetter *letter, TkSpan key, const char *reason, TkDiagnosis diagnosis)
 {
 	TkBuffer   *buffer = tk_append_buffer();
 	char	   *description;
@@ -108,7 +108,7 @@ tk_make_dead_letter(const TkChangeId *id, TkDeadLetter *letter, TkSpan key, cons
 							   letter->topic, describe_key(key));
 	description = describe_change(id, description, letter->topic);
 	if (!tk_wants_dead_letters() && !tk_is_logical_message(id))
-		tk_stop_at_change(id, description, hint, reason);
+		tk_stop_at_change(id, description, diagnosis, reason);
 
 	warn_of_letter(description, reason);
 	value = tk_encode_dead_letter(letter, buffer);
@@ -117,13 +117,13 @@ tk_make_dead_letter(const TkChangeId *id, TkDeadLetter *letter, TkSpan key, cons
 	return value;
 }
 
-const char *
-tk_propose_cutting(const char *hint, bool may_help)
+TkDiagnosis
+tk_diagnose_large_record(const char *advice, bool may_help)
 {
-	if (!may_help || tk_pipeline->options->cut_large_values)
-		return hint;
-	return psprintf("%s To send such rows without their largest values instead, %s before you resume.", hint,
-					tk_propose_pipeline_options(tk_pipeline->definition, "{\"cut_large_values\": true}"));
+	if (may_help && !tk_pipeline->options->cut_large_values)
+		advice = psprintf("%s To send such rows without their largest values instead, %s.", advice,
+						  tk_propose_pipeline_options(tk_pipeline->definition, "{\"cut_large_values\": true}"));
+	return TK_BECAUSE(RECORD_TOO_LARGE, advice);
 }
 
 void
@@ -133,7 +133,7 @@ tk_handle_refused(const TkSuspect *suspect, const TkTopicRoute *route, const cha
 	TkRefusal  *refusal = &tk_pipeline->entry->refusal;
 	const char *topic = route->to.topic;
 	const char *object = suspect->row != NULL ? suspect->row : psprintf("a record for topic \"%s\", %s", topic, key);
-	bool		is_large_row = suspect->has_columns && error->cause == TK_CAUSE_OVERSIZE;
+	bool		is_large = error->cause == TK_CAUSE_OVERSIZE;
 	char	   *description = describe_change(id, object, topic);
 	char	   *reason = psprintf("%s: %s", error->cause == TK_CAUSE_OVERSIZE ? "record too large" :
 								  error->cause == TK_CAUSE_AUTHORIZATION ? "not authorized" : "record refused by Kafka",
@@ -145,11 +145,12 @@ tk_handle_refused(const TkSuspect *suspect, const TkTopicRoute *route, const cha
 
 	/* Kafka would refuse the dead letter of a dead letter, too. */
 	if (suspect->is_letter)
-		tk_stop_at_change(id, description,
-						  "Have the topic of dead letters take records with and without a key, then CALL kafka.resume().",
+		tk_stop_at_change(id, description, TK_BECAUSE(DEAD_LETTER_REFUSED),
 						  psprintf("dead letter refused: %s", reason));
 	if (!tk_wants_dead_letters() && (!tk_is_logical_message(id) || error->cause == TK_CAUSE_AUTHORIZATION))
-		tk_stop_at_change(id, description, tk_propose_cutting(TK_REFUSED_HINT, is_large_row), reason);
+		tk_stop_at_change(id, description,
+						  is_large ? tk_diagnose_large_record("Correct the cause.", suspect->has_columns) :
+						  TK_BECAUSE(RECORD_REFUSED), reason);
 
 	/* No record for the topic can be sent, so the topic is remembered beside the record. */
 	if (error->cause == TK_CAUSE_AUTHORIZATION)

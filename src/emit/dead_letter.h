@@ -10,12 +10,11 @@
 #include "emit/suspect.h"
 #include "emit/topics.h"
 #include "records/oversize.h"
+#include "server/causes.h"
 #include "server/change_id.h"
 
-#define TK_REFUSED_HINT "Correct the cause, then CALL kafka.resume()."
-
-/* Adds the option cut_large_values to the hint for a record that is too large, if the option is off and may help. */
-extern const char *tk_propose_cutting(const char *hint, bool may_help);
+/* For a record that is too large.  Adds the option cut_large_values to the advice, if that is off and may help. */
+extern TkDiagnosis tk_diagnose_large_record(const char *advice, bool may_help);
 
 /* Needs the pool. */
 extern void tk_dead_letter_init(void);
@@ -24,10 +23,11 @@ extern void tk_dead_letter_init(void);
 extern TkTopicRoute *tk_dead_letter_route(void);
 
 /*
- * Stops the pipeline at the change, with the reason and the hint, or returns the value of its dead letter.  The caller has
- * filled in all of "letter" except the pipeline and the key.
+ * Stops the pipeline at the change, with the reason and the cause, or returns the value of its dead letter.  The caller
+ * has filled in all of "letter" except the pipeline and the key.
  */
-extern TkSpan tk_make_dead_letter(const TkChangeId *id, TkDeadLetter *letter, TkSpan key, const char *reason, const char *hint);
+extern TkSpan tk_make_dead_letter(const TkChangeId *id, TkDeadLetter *letter, TkSpan key, const char *reason,
+								  TkDiagnosis diagnosis);
 
 /* Describes a change of a table by its operation and its key, which is readable and in the append buffer. */
 extern char *tk_describe_changed_row(char op, const char *schema, const char *table, TkSpan key);

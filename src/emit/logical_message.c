@@ -42,7 +42,7 @@ tk_logical_messages_init(void)
 		return;
 	problem = tk_name_message_topic(&tk_pipeline->definition->routing.naming, &name);
 	if (problem != NULL)
-		tk_stop_sticky(TK_STATE_FAILED, "Change the option topic_rules, then CALL kafka.resume().",
+		tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(OPTION_REFUSED, "Change the option topic_rules."),
 					   "topic of logical messages: %s", problem);
 	relation.route = tk_reserved_route(name.topic);
 	relation.topic = ((const TkTopicRoute *) relation.route)->to.topic;
@@ -54,7 +54,7 @@ tk_logical_messages_init(void)
 				 errmsg("out of memory")));
 	schemas = tk_encoder_debezium.schemas(relation.plan);
 	if (schemas != NULL && !tk_schemas_register(schemas, name.topic, &trouble))
-		tk_stop_sticky(TK_STATE_FAILED, trouble.hint, "%s", trouble.reason);
+		tk_stop_sticky(TK_STATE_FAILED, trouble.diagnosis, "%s", trouble.reason);
 
 	/*
 	 * The plan has taken the empty names for the field "source".  These names are for a transaction's END record.

@@ -84,9 +84,14 @@ blame_value(const TkChange *change, TkOutboxRole role, const char *error, const 
 	const TkOutboxLayout *layout = tk_outbox_layout(change->relation);
 	TkObstacle	obstacle = {.error = error};
 
-	obstacle.hint = role != TK_OUTBOX_ROUTE_BY || !layout->own_topic ? TK_NO_OUTBOX_HINT :
-		psprintf("Give the outbox another topic: %s. Then CALL kafka.resume().",
-				 tk_propose_table_options(tk_pipeline->definition, change->relation->relid, "{\"outbox\": <options>}"));
+	obstacle.diagnosis = TK_BECAUSE(EVENT_UNFIT);
+	if (role == TK_OUTBOX_ROUTE_BY && layout->own_topic)
+	{
+		const char *call = tk_propose_table_options(tk_pipeline->definition, change->relation->relid,
+													"{\"outbox\": <options>}");
+
+		obstacle.diagnosis = TK_BECAUSE(TABLE_UNFIT, psprintf("Give the outbox another topic: %s.", call));
+	}
 	obstacle.reason = psprintf("%s, makes %s: %s", describe_value(change, role), error, problem);
 	return obstacle;
 }
@@ -96,11 +101,11 @@ static TkObstacle
 address_record(TkDelivery *delivery, const TkChange *change)
 {
 	const char *problem;
-	const char *stop_hint = NULL;
+	TkDiagnosis stop = TK_NO_CAUSE;
 
-	delivery->route = tk_outbox_route(delivery->id, delivery->relid, delivery->topic, &problem, &stop_hint);
-	if (stop_hint != NULL)
-		tk_stop_at_change(delivery->id, describe_value(change, TK_OUTBOX_ROUTE_BY), stop_hint, problem);
+	delivery->route = tk_outbox_route(delivery->id, delivery->relid, delivery->topic, &problem, &stop);
+	if (stop.cause != TK_BECAUSE_NOTHING)
+		tk_stop_at_change(delivery->id, describe_value(change, TK_OUTBOX_ROUTE_BY), stop, problem);
 	if (delivery->route == NULL)
 		return blame_value(change, TK_OUTBOX_ROUTE_BY, "no topic", problem);
 	if (!tk_outbox_timestamp(change, &delivery->timestamp_ms))

@@ -23,18 +23,10 @@
 #include "records/oversize.h"
 #include "server/runtime/mending.h"
 
-#define THEN_RESUME ", then CALL kafka.resume()."
-
 #define MEGABYTE (1024 * 1024)
 
 /* More than a batch and the names of headers add to a record */
 #define FRAMING 2048
-
-static char *
-propose_setting(const char *advice, const char *topic, const char *setting)
-{
-	return psprintf("%s: run %s and then CALL kafka.resume().", advice, tk_propose_topic_setting(topic, setting));
-}
 
 char *
 tk_propose_higher_limits(const TkTopicRoute *route, size_t size)
@@ -120,7 +112,7 @@ may_remove_key(const TkDelivery *delivery)
 
 static void
 append_dead_letter(const TkDelivery *delivery, const TkRecord *record, TkSpan key, TkDeadLetter *letter, const char *reason,
-				   const char *hint)
+				   TkDiagnosis diagnosis)
 {
 	TkTopicRoute *route = tk_dead_letter_route();
 	TkSpan		value;
@@ -131,7 +123,7 @@ append_dead_letter(const TkDelivery *delivery, const TkRecord *record, TkSpan ke
 	letter->op = delivery->op;
 	letter->transaction = delivery->transaction;
 	letter->lsn = delivery->lsn;
-	value = tk_make_dead_letter(delivery->id, letter, key, reason, hint);
+	value = tk_make_dead_letter(delivery->id, letter, key, reason, diagnosis);
 	if (OidIsValid(delivery->relid))
 		tk_warn_of_left_out(delivery->relid, may_remove_key(delivery), "it has become a dead letter");
 
@@ -219,7 +211,7 @@ replace_oversized(const TkDelivery *original, const TkRecord *record, bool of_ol
 	TkChange	old_row;
 	TkSpan		key;
 	char		shown[80];
-	const char *hint;
+	const char *advice;
 
 	letter.limit_name = find_exceeded_limit(&delivery, record, &letter);
 	if (letter.limit_name == NULL)
@@ -234,13 +226,15 @@ replace_oversized(const TkDelivery *original, const TkRecord *record, bool of_ol
 	key = make_readable_key(&delivery, record->key);
 	tk_describe_key(shown, sizeof(shown), tk_span_is_null(key) ? NULL : tk_append_buffer()->data + key.at, key.len);
 	if (strcmp(letter.limit_name, "message.max.bytes") == 0)
-		hint = psprintf("%s Then CALL kafka.resume().", tk_propose_higher_limits(delivery.route, letter.size));
+		advice = tk_propose_higher_limits(delivery.route, letter.size);
 	else if (strcmp(letter.limit_name, "max.message.bytes") == 0)
-		hint = propose_setting("Raise the topic's limit", delivery.topic,
-							   psprintf("max.message.bytes=%zu", TYPEALIGN(MEGABYTE, letter.size)));
+		advice = psprintf("Run %s to raise the topic's limit.",
+						  tk_propose_topic_setting(delivery.topic,
+												   psprintf("max.message.bytes=%zu",
+															TYPEALIGN(MEGABYTE, letter.size))));
 	else
-		hint = psprintf("Raise the option \"%s\" by ALTER SERVER %s" THEN_RESUME, letter.limit_name,
-						quote_identifier(tk_pipeline->definition->server_name));
+		advice = psprintf("Raise the option \"%s\" by ALTER SERVER %s.", letter.limit_name,
+						  quote_identifier(tk_pipeline->definition->server_name));
 	append_dead_letter(&delivery, record, key, &letter,
 					   psprintf("record too large: topic \"%s\": a record%s (%s) of %zu bytes "
 								"is larger than %s (%zu), at " TK_LSN "%s",
@@ -249,7 +243,7 @@ replace_oversized(const TkDelivery *original, const TkRecord *record, bool of_ol
 								shown, letter.size, letter.limit_name, letter.limit,
 								LSN_FORMAT_ARGS((XLogRecPtr) delivery.lsn),
 								delivery.keyed != NULL ? name_largest_column(delivery.keyed) : ""),
-					   tk_propose_cutting(hint, delivery.keyed != NULL && 2 * record->key.len < letter.limit));
+					   tk_diagnose_large_record(advice, delivery.keyed != NULL && 2 * record->key.len < letter.limit));
 	return true;
 }
 
@@ -295,11 +289,10 @@ tk_stays_oversized(TkTopicRoute *route, const TkRecord *record, size_t saved)
 TkObstacle
 tk_topic_obstacle(const TkTopicRoute *route, const char *problem)
 {
-	TkObstacle	obstacle = {problem != NULL ? "topic can't be used" : NULL, problem,
-	"Create the topic, or grant its ACLs" THEN_RESUME};
+	TkObstacle	obstacle = {problem != NULL ? "topic can't be used" : NULL, problem, TK_BECAUSE(TOPIC_UNUSABLE)};
 
 	if (problem != NULL && route != NULL && problem == route->problem)
-		obstacle.hint = route->hint;
+		obstacle.diagnosis.cause = route->cause;
 	return obstacle;
 }
 
@@ -314,7 +307,7 @@ find_obstacle(const TkDelivery *delivery, TkSpan key)
 	{
 		obstacle.error = "record refused by Kafka";
 		obstacle.reason = refusal;
-		obstacle.hint = TK_REFUSED_HINT;
+		obstacle.diagnosis = TK_BECAUSE(RECORD_REFUSED);
 	}
 	else if (obstacle.error != NULL)
 		return obstacle;
@@ -322,14 +315,14 @@ find_obstacle(const TkDelivery *delivery, TkSpan key)
 	{
 		obstacle.error = "no key";
 		obstacle.reason = psprintf("topic \"%s\" is compacted and takes no record without a key", delivery->topic);
-		obstacle.hint = propose_setting("If all records of the topic may expire", delivery->topic,
-										"cleanup.policy=delete");
+		obstacle.diagnosis = TK_BECAUSE(KEY_MISSING,
+										tk_propose_topic_setting(delivery->topic, "cleanup.policy=delete"));
 	}
 	else if (delivery->partition != TK_PARTITION_BY_KEY && !tk_has_partition(delivery->id, delivery->route, delivery->partition))
 	{
 		obstacle.error = "no such partition";
 		obstacle.reason = psprintf("topic \"%s\" has no partition %d", delivery->topic, delivery->partition);
-		obstacle.hint = "Add partitions to the topic" THEN_RESUME;
+		obstacle.diagnosis = TK_BECAUSE(PARTITION_MISSING);
 	}
 	return obstacle;
 }
@@ -370,7 +363,8 @@ tk_deliver(const TkDelivery *delivery, const TkRecord *records, int n)
 	{
 		TkDeadLetter letter = {.error = obstacle.error,.reason = obstacle.reason};
 
-		append_dead_letter(delivery, last, make_readable_key(delivery, last->key), &letter, obstacle.reason, obstacle.hint);
+		append_dead_letter(delivery, last, make_readable_key(delivery, last->key), &letter, obstacle.reason,
+						   obstacle.diagnosis);
 		return false;
 	}
 	for (const TkRecord *record = records; record <= last; record++)

@@ -10,6 +10,7 @@
 #include "emit/headers.h"
 #include "emit/topics.h"
 #include "records/envelope/encode.h"
+#include "server/causes.h"
 #include "server/change_id.h"
 
 /* Why a record can't be sent */
@@ -17,7 +18,7 @@ typedef struct TkObstacle
 {
 	const char *error;			/* the dead letter's field; NULL: there is no obstacle */
 	const char *reason;
-	const char *hint;
+	TkDiagnosis diagnosis;
 } TkObstacle;
 
 /* Where the records of one change come from, and where they shall go */

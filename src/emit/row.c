@@ -56,8 +56,6 @@ tk_plan_relation(TkRelation *relation, MemoryContext context)
 		tk_plan_partitions(relation, entry->partition_by, context);
 }
 
-#define UNDECODABLE_HINT "If the cause can't be corrected, CALL kafka.skip() goes on without this change."
-
 static inline char
 name_operation(TkOperation operation)
 {
@@ -83,8 +81,7 @@ begin_delivery(TkDelivery *delivery, const TkRowChange *row)
 static pg_noinline const char *
 propose_options(const TkRelation *relation, const char *advice, const char *options)
 {
-	return psprintf("%s: %s. Then CALL kafka.resume().", advice,
-					tk_propose_table_options(tk_pipeline->definition, relation->relid, options));
+	return psprintf("%s: %s.", advice, tk_propose_table_options(tk_pipeline->definition, relation->relid, options));
 }
 
 static pg_noinline const char *
@@ -93,8 +90,8 @@ propose_fit(const TkRelation *relation)
 	if (relation->partition_by.incomplete)
 		return propose_options(relation, "Choose other columns for partition_by", "{\"partition_by\": [\"<column>\"]}");
 	if (tk_tag_clashes(relation->plan))
-		return "Choose another key_field: SELECT kafka.alter_pipeline('{\"topic_rules\": <rules>}'). "
-			"Then CALL kafka.resume().";
+		return psprintf("Choose another key_field: %s.",
+						tk_propose_pipeline_options(tk_pipeline->definition, "{\"topic_rules\": <rules>}"));
 	return propose_options(relation, "Choose another key or other names", "<options>");
 }
 
@@ -102,7 +99,7 @@ propose_fit(const TkRelation *relation)
 static pg_noinline const char *
 propose_hashed_key(const TkRelation *relation)
 {
-	return psprintf("Hash the column: %s. Then CALL kafka.resume().",
+	return psprintf("Hash the column: %s.",
 					tk_propose_hash(tk_pipeline->definition, relation->relid, tk_shown(relation->masked_key)));
 }
 
@@ -125,7 +122,9 @@ find_unlogged_option(const TkRowChange *row)
 		trouble.reason = psprintf("column \"%s\" of table \"%s.%s\" is not in its replica identity, "
 								  "but the option %s needs it",
 								  relation->columns[column].name, relation->schema, relation->table, option);
-		trouble.hint = propose_options(relation, "Take the option off", psprintf("{\"%s\": null}", option));
+		trouble.diagnosis = TK_BECAUSE(TABLE_UNFIT,
+									   propose_options(relation, "Take the option off",
+													   psprintf("{\"%s\": null}", option)));
 	}
 	return trouble;
 }
@@ -142,26 +141,28 @@ find_trouble(const TkRowChange *row)
 	{
 		trouble.reason = psprintf("table \"%s.%s\" with the route \"outbox\" %s",
 								  relation->schema, relation->table, relation->missing_outbox);
-		trouble.hint = propose_options(relation, "Name another column", "{\"outbox\": <options>}");
+		trouble.diagnosis = TK_BECAUSE(TABLE_UNFIT,
+									   propose_options(relation, "Name another column", "{\"outbox\": <options>}"));
 	}
 	else if (relation->missing_key != NULL && needs_key)
 	{
 		trouble.reason = psprintf("key column \"%s\" of table \"%s.%s\" is not among the published columns",
 								  relation->missing_key, relation->schema, relation->table);
-		trouble.hint = propose_options(relation, "Choose another key", TK_OTHER_KEY);
+		trouble.diagnosis = TK_BECAUSE(TABLE_UNFIT, propose_options(relation, "Choose another key", TK_OTHER_KEY));
 	}
 	else if (relation->masked_key != NULL && needs_key)
 	{
 		trouble.reason = psprintf("key column \"%s\" of table \"%s.%s\" is masked, and not by a hash: different rows would have the same key",
 								  relation->masked_key, relation->schema, relation->table);
-		trouble.hint = tk_is_loaded_copy(relation->relid) ? propose_hashed_key(relation) :
-			propose_options(relation, "Choose another key", TK_OTHER_KEY);
+		trouble.diagnosis = TK_BECAUSE(TABLE_UNFIT,
+									   tk_is_loaded_copy(relation->relid) ? propose_hashed_key(relation) :
+									   propose_options(relation, "Choose another key", TK_OTHER_KEY));
 	}
 	else if (relation->misfit != NULL)
 	{
 		trouble.reason = psprintf("table \"%s.%s\" does not fit the options: %s", relation->schema, relation->table,
 								  relation->misfit);
-		trouble.hint = propose_fit(relation);
+		trouble.diagnosis = TK_BECAUSE(TABLE_UNFIT, propose_fit(relation));
 	}
 	else if (relation->route == NULL)
 		relation->route = tk_table_route(&row->id, relation->relid, relation->schema, relation->table, &trouble);
@@ -175,8 +176,10 @@ find_trouble(const TkRowChange *row)
 	{
 		trouble.reason = psprintf("table \"%s.%s\" has no key, and topic \"%s\" is compacted and takes no record without one",
 								  relation->schema, relation->table, relation->topic);
-		trouble.hint = propose_options(relation, "This stop loses no change. Choose key columns that the table had "
-									   "when the waiting rows were written", TK_OTHER_KEY);
+		trouble.diagnosis = TK_BECAUSE(TABLE_UNFIT,
+									   propose_options(relation, "This stop loses no change. Choose key columns that "
+													   "the table had when the waiting rows were written",
+													   TK_OTHER_KEY));
 	}
 	else if (relation->schemas != NULL)
 		tk_register_table(relation, &trouble);
@@ -467,7 +470,7 @@ tk_emit_row(const TkRowChange *row)
 			tk_stop_at_table(&row->id, relation->relid, relation->schema, relation->table, &trouble);
 		delivery.obstacle.error = "table can't be sent";
 		delivery.obstacle.reason = trouble.reason;
-		delivery.obstacle.hint = trouble.hint;
+		delivery.obstacle.diagnosis = trouble.diagnosis;
 	}
 	else if (unlikely(row->change.operation == TK_TRUNCATE) && leave_out_truncation(relation))
 		return;
@@ -506,7 +509,7 @@ tk_emit_undecodable(const TkRowChange *row, Oid relid, const char *schema, const
 	TkDelivery	delivery = {
 		.id = &row->id,.transaction = tk_emitted,.lsn = row->id.lsn,.op = row->id.op,
 		.relid = relid,.schema = schema,.table = table,.partition = TK_PARTITION_BY_KEY,
-		.obstacle = {.error = "change can't be decoded",.hint = UNDECODABLE_HINT}
+		.obstacle = {.error = "change can't be decoded",.diagnosis = TK_BECAUSE(CHANGE_UNREADABLE)}
 	};
 
 	if (tk_is_mended(&row->id))

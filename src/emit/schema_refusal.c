@@ -111,23 +111,21 @@ propose_new_subject(const TkRelation *relation)
 	char	   *options = psprintf("{\"topic\": \"%.*s" NEW_TOPIC_SUFFIX "\"}",
 								   TK_TOPIC_MAX - (int) strlen(NEW_TOPIC_SUFFIX), relation->topic);
 
-	return psprintf("Move the table and its consumers to a new topic: %s, kafka.resync(%s). Then CALL kafka.resume().",
+	return psprintf("Move the table and its consumers to a new topic: %s, kafka.resync(%s).",
 					tk_to_utf8(tk_propose_table_options(tk_pipeline->definition, relation->relid, options)),
 					tk_to_utf8(tk_quote_arguments(tk_pipeline->definition, relation->relid)));
 }
 
 const char *
-tk_make_refusal_hint(const TkSchemaRefusal *refusal, const TkRelation *relation)
+tk_advise_on_refusal(const TkSchemaRefusal *refusal, const TkRelation *relation)
 {
 	if (refusal->cause == TK_SCHEMA_ABSENT)
-		return "Register the schema, which is in the server's log. Then CALL kafka.resume().";
+		return "Register the schema, which is in the server's log.";
 	if (refusal->cause == TK_SCHEMA_INVALID)
-		return "Correct the cause, then CALL kafka.resume().";
+		return "Correct the cause.";
 	if (refusal->cause == TK_SCHEMA_OTHER_FORMAT)
-		return psprintf("%s Then CALL kafka.resume().",
-						tk_to_utf8(tk_advise_on_second_format(tk_pipeline->definition, tk_pipeline->options,
-															  refusal->format)));
+		return tk_to_utf8(tk_advise_on_second_format(tk_pipeline->definition, tk_pipeline->options, refusal->format));
 	if (can_change_subject(relation))
 		return propose_new_subject(relation);
-	return "If consumers can read the new schema, change the subject's compatibility mode. Then CALL kafka.resume().";
+	return "If consumers can read the new schema, change the subject's compatibility mode.";
 }

@@ -32,6 +32,6 @@ extern void tk_explain_refusal(TkSchemaRefusal *refusal, TkSchemaRegistry *regis
 							   const char *text, const TkKafkaError *verdict);
 
 /* relation: NULL if the schema is no table's */
-extern const char *tk_make_refusal_hint(const TkSchemaRefusal *refusal, const TkRelation *relation);
+extern const char *tk_advise_on_refusal(const TkSchemaRefusal *refusal, const TkRelation *relation);
 
 #endif							/* TK_SCHEMA_REFUSAL_H */

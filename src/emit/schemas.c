@@ -110,7 +110,7 @@ tell_of_outage(const TkKafkaError *error)
 			 errdetail("%s", error->message),
 			 errhint("It continues to try. Meanwhile the server keeps the unsent changes, so pg_wal grows.")));
 	tk_set_state(tk_pipeline->entry, TK_STATE_RETRYING, psprintf("no answer from the schema registry: %s", error->message),
-				 psprintf("%s It goes on by itself once the registry answers.", tk_schema_registry_remedy(error)));
+				 TK_BECAUSE(REGISTRY_SILENT, tk_schema_registry_remedy(error)));
 }
 
 /*
@@ -142,7 +142,7 @@ await_registry(void)
 	tk_wait_end();
 	tk_pipeline->entry->registry_failed = false;
 	if (told)
-		tk_set_state(tk_pipeline->entry, TK_STATE_STARTING, NULL, NULL);
+		tk_set_state(tk_pipeline->entry, TK_STATE_STARTING, NULL, TK_NO_CAUSE);
 }
 
 void
@@ -412,7 +412,8 @@ check_rule(const char *subject, const TkSchemaRule *rule)
 {
 	if (rule->reach == TK_RULE_APPLIES)
 		tk_stop_sticky(TK_STATE_FAILED,
-					   "Disable the rule, and hide the columns with the table's option mask. Then CALL kafka.resume().",
+					   TK_BECAUSE(SCHEMA_REFUSED,
+								  "Disable the rule, and hide the columns with the table's option mask."),
 					   "subject \"%s\" has the rule \"%s\" of type %s, which pipelines can't execute: the values would be sent in clear text",
 					   subject, rule->name, rule->type);
 
@@ -640,7 +641,7 @@ look_up(Wanted *wanted, const char *topic, TkTableTrouble *trouble)
 		return entry;
 	trouble->reason = entry->refusal.reason;
 	trouble->is_of_topic = true;
-	trouble->hint = tk_make_refusal_hint(&entry->refusal, wanted->relation);
+	trouble->diagnosis = TK_BECAUSE(SCHEMA_REFUSED, tk_advise_on_refusal(&entry->refusal, wanted->relation));
 	return NULL;
 }
 

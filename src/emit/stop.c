@@ -45,19 +45,19 @@ add_description(const char *reason, const char *description)
 }
 
 void
-tk_stop_at_change(const TkChangeId *id, const char *description, const char *hint, const char *reason)
+tk_stop_at_change(const TkChangeId *id, const char *description, TkDiagnosis diagnosis, const char *reason)
 {
 	note_stop(id, description);
-	tk_stop_sticky(TK_STATE_FAILED, hint, "%s", add_description(reason, description));
+	tk_stop_sticky(TK_STATE_FAILED, diagnosis, "%s", add_description(reason, description));
 }
 
 void
-tk_stop_at_transaction(XLogRecPtr commit_lsn, const char *hint, const char *reason)
+tk_stop_at_transaction(XLogRecPtr commit_lsn, TkDiagnosis diagnosis, const char *reason)
 {
 	TkChangeId	id = {.commit_lsn = commit_lsn,.lsn = commit_lsn};
 
 	note_stop(&id, psprintf("the transaction that committed at " TK_LSN ", as a whole", LSN_FORMAT_ARGS(commit_lsn)));
-	tk_stop_sticky(TK_STATE_FAILED, hint, "%s", reason);
+	tk_stop_sticky(TK_STATE_FAILED, diagnosis, "%s", reason);
 }
 
 void
@@ -70,7 +70,7 @@ tk_stop_at_table(const TkChangeId *id, Oid relid, const char *schema, const char
 		all = *id;
 	all.number = TK_CHANGES_OF_TABLE(relid);
 	note_stop(&all, psprintf("the changes of table %s that can't be sent", name));
-	tk_stop_sticky(TK_STATE_FAILED, trouble->hint,
+	tk_stop_sticky(TK_STATE_FAILED, trouble->diagnosis,
 				   "%s", trouble->is_of_topic ? add_description(trouble->reason, psprintf("table %s", name)) :
 				   trouble->reason);
 }

@@ -7,6 +7,7 @@
 
 #include "postgres.h"
 
+#include "server/causes.h"
 #include "server/change_id.h"
 #include "server/pg_compat.h"
 
@@ -14,18 +15,19 @@
 typedef struct TkTableTrouble
 {
 	const char *reason;			/* NULL: they can be sent */
-	const char *hint;
+	TkDiagnosis diagnosis;
 	bool		is_of_topic;	/* the reason names the topic or its subject, and not the table */
 } TkTableTrouble;
 
 /*
- * Stops the pipeline as "failed", with the reason followed by the description of the change.  hint: what the
- * operator can do instead of skip().
+ * Stops the pipeline as "failed", with the reason followed by the description of the change.  The hint says what
+ * the operator can do instead of skip().
  */
-pg_noreturn extern void tk_stop_at_change(const TkChangeId *id, const char *description, const char *hint, const char *reason);
+pg_noreturn extern void tk_stop_at_change(const TkChangeId *id, const char *description, TkDiagnosis diagnosis,
+										  const char *reason);
 
 /* The same at a whole transaction, which has this commit record. */
-pg_noreturn extern void tk_stop_at_transaction(XLogRecPtr commit_lsn, const char *hint, const char *reason);
+pg_noreturn extern void tk_stop_at_transaction(XLogRecPtr commit_lsn, TkDiagnosis diagnosis, const char *reason);
 
 /*
  * The same at a table.  kafka.skip() leaves out its changes that have committed by the time of the call.  id: the first of

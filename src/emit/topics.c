@@ -45,7 +45,6 @@
 #include "server/runtime/process.h"
 #include "server/runtime/registry.h"
 #include "server/runtime/shared_topics.h"
-#include "server/runtime/state_hints.h"
 #include "server/table/sending.h"
 #include "sql/produce/allowed.h"
 
@@ -83,11 +82,6 @@
 
 /* Headers and varints of a record are counted only if its key and value come so close to the limit. */
 #define MARGIN 2048
-
-#define CREATE_HINT "Create the topic, then CALL kafka.resume()."
-#define OPTION_HINT(option, value) \
-	"Correct the option " option ": SELECT kafka.alter_pipeline('{\"" option "\": " value "}'). " \
-	"Then CALL kafka.resume()."
 
 /* A topic that kafka.set_table() or a shared rule has given to tables */
 typedef struct ChosenTopic
@@ -307,49 +301,49 @@ tk_propose_topic_setting(const char *topic, const char *setting)
 }
 
 static char *
-describe_refusal(const char *doing, const TkKafkaError *error, const char **hint)
+describe_refusal(const char *doing, const TkKafkaError *error, TkStateCause *cause)
 {
 	bool		denied = error->cause == TK_CAUSE_AUTHORIZATION;
 
-	if (hint == NULL)
+	if (cause == NULL)
 		tk_kafka_failed(doing, error);
 	if (denied)
-		*hint = TK_GRANT_HINT;
+		*cause = TK_BECAUSE_ACL_MISSING;
 	else if (tk_is_invalid_config(error->code) && tk_pipeline->options->ntopic_configs > 0)
-		*hint = OPTION_HINT("topic_config", "<settings>");
+		*cause = TK_BECAUSE_TOPIC_CONFIG_REFUSED;
 	else if (tk_is_invalid_partitions(error->code))
-		*hint = OPTION_HINT("topic_partitions", "<number>");
+		*cause = TK_BECAUSE_TOPIC_PARTITIONS_REFUSED;
 	return psprintf("%s while %s: %s", denied ? "not authorized" : "refused configuration", doing, error->message);
 }
 
 /*
  * Makes sure that the topic exists.  If it can't be used, the pipeline stops; or,
- * with "hint", the reason is returned (palloc'd), and *hint says what helps.
+ * with "cause", that is set, and the reason is returned (palloc'd).
  * *partitions: how many the topic has, 0 if it is new.  expected: see count_partitions().
  */
 static char *
-ensure_topic(const TkChangeId *id, const char *topic, TkTopicSpec *spec, int expected, const char **hint,
+ensure_topic(const TkChangeId *id, const char *topic, TkTopicSpec *spec, int expected, TkStateCause *cause,
 			 int *partitions)
 {
 	TkKafkaError error;
 	char		doing[TK_TOPIC_MAX + 32];
 
-	if (hint != NULL)
-		*hint = CREATE_HINT;
+	if (cause != NULL)
+		*cause = TK_BECAUSE_TOPIC_MISSING;
 	snprintf(doing, sizeof(doing), "looking for topic \"%s\"", topic);
 	if (!count_partitions(id, topic, expected, doing, partitions, &error))
-		return describe_refusal(doing, &error, hint);
+		return describe_refusal(doing, &error, cause);
 	if (*partitions > 0)
 		return NULL;
 	if (!tk_pipeline->options->create_topics)
 	{
-		if (hint != NULL)
+		if (cause != NULL)
 			return psprintf("topic \"%s\" does not exist and create_topics is false", topic);
-		tk_stop_sticky(TK_STATE_FAILED,
-					   CREATE_HINT, "topic \"%s\" does not exist and create_topics is false", topic);
+		tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(TOPIC_MISSING),
+					   "topic \"%s\" does not exist and create_topics is false", topic);
 	}
 	snprintf(doing, sizeof(doing), "creating topic \"%s\"", topic);
-	return create_topic(topic, spec, doing, &error) ? NULL : describe_refusal(doing, &error, hint);
+	return create_topic(topic, spec, doing, &error) ? NULL : describe_refusal(doing, &error, cause);
 }
 
 /* Returns the route of a topic, which may not exist yet. */
@@ -554,7 +548,7 @@ ensure_route(const TkChangeId *id, TkTopicRoute *route, bool forgiving)
 	expected = route->problem == NULL && !tk_pipeline->options->create_topics && tk_wants_dead_letters();
 	note_asking(&route->problem_asked);
 	spec = make_spec(route->to.topic);
-	note_problem(route, ensure_topic(id, route->to.topic, &spec, expected ? 1 : 0, forgiving ? &route->hint : NULL,
+	note_problem(route, ensure_topic(id, route->to.topic, &spec, expected ? 1 : 0, forgiving ? &route->cause : NULL,
 									 &route->to.partitions));
 	if (route->problem != NULL)
 		return;
@@ -615,7 +609,7 @@ check_denied(const TkChangeId *id, TkTopicRoute *route, char *remembered)
 	if (!may_write_again(route->to.topic))
 	{
 		note_problem(route, psprintf("topic \"%s\" may not be written: it needs the ACL Write", route->to.topic));
-		route->hint = TK_GRANT_HINT;
+		route->cause = TK_BECAUSE_ACL_MISSING;
 		return;
 	}
 	note_problem(route, NULL);
@@ -855,11 +849,13 @@ hand_over(TkTopicRoute *route, Oid relid, const char *schema, const char *table)
 }
 
 /* table: its qualified name, in UTF-8 like all texts of a stop */
-static const char *
+static TkDiagnosis
 propose_other_topic(const char *table)
 {
-	return psprintf("Give the table another topic: SELECT kafka.set_table(%s, %s, '{\"topic\": \"<topic>\"}'). "
-					"Then CALL kafka.resume().", quote_literal_cstr(tk_pipeline->name), quote_literal_cstr(table));
+	return TK_BECAUSE(TABLE_UNFIT,
+					  psprintf("Give the table another topic: "
+							   "SELECT kafka.set_table(%s, %s, '{\"topic\": \"<topic>\"}').",
+							   quote_literal_cstr(tk_pipeline->name), quote_literal_cstr(table)));
 }
 
 /* Gives the table its topic; or returns NULL, and *trouble says why. */
@@ -902,14 +898,14 @@ try_to_claim(Oid relid, const char *schema, const char *table, TkTableTrouble *t
 	return route;
 }
 
-/* The same with a hint. */
+/* The same with a diagnosis. */
 static TkTopicRoute *
 claim(Oid relid, const char *schema, const char *table, TkTableTrouble *trouble)
 {
 	TkTopicRoute *route = try_to_claim(relid, schema, table, trouble);
 
 	if (route == NULL)
-		trouble->hint = propose_other_topic(quote_qualified_identifier(schema, table));
+		trouble->diagnosis = propose_other_topic(quote_qualified_identifier(schema, table));
 	return route;
 }
 
@@ -919,7 +915,10 @@ ensure_table_route(const TkChangeId *id, TkTopicRoute *route, TkTableTrouble *tr
 {
 	ensure_route(id, route, true);
 	trouble->reason = route->problem;
-	trouble->hint = route->hint;
+	trouble->diagnosis = (TkDiagnosis)
+	{
+		.cause = route->cause
+	};
 	trouble->is_of_topic = route->problem != NULL;
 	return route->problem == NULL;
 }
@@ -947,7 +946,7 @@ find_prohibition(Oid relid, const char *topic)
 }
 
 TkTopicRoute *
-tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char **problem, const char **stop_hint)
+tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char **problem, TkDiagnosis *stop)
 {
 	TkTopicRoute *route = route_entry(topic);
 	Oid			rival;
@@ -957,7 +956,7 @@ tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char *
 		return route;
 	if (route->reserved || tk_compare_topics(topic, tk_pipeline->progress_topic) == 0)
 	{
-		*stop_hint = TK_NO_OUTBOX_HINT;
+		*stop = TK_BECAUSE(EVENT_UNFIT);
 		*problem = psprintf("outbox %s: the topic \"%s\" is for what the pipeline itself writes",
 							tk_to_utf8(tk_qualified_name(relid)), topic);
 		return NULL;
@@ -970,7 +969,7 @@ tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char *
 	rival = rival_of(relid, route, true);
 	if (OidIsValid(rival))
 	{
-		*stop_hint = propose_other_topic(tk_to_utf8(tk_qualified_name(rival)));
+		*stop = propose_other_topic(tk_to_utf8(tk_qualified_name(rival)));
 		*problem = psprintf("table %s and outbox %s would share the topic \"%s\"", tk_to_utf8(tk_qualified_name(rival)),
 							tk_to_utf8(tk_qualified_name(relid)), topic);
 		return NULL;
@@ -996,7 +995,7 @@ judge_trouble(const TkTableName *table, const TkTableTrouble *trouble)
 	ereport(WARNING,
 			(errmsg("pipeline \"%s\" has no topic for table %s: %s", NameStr(tk_pipeline->entry->name), table->qualified,
 					tk_shown(trouble->reason)),
-			 errhint("%s", tk_complete_hint(tk_shown(trouble->hint), tk_pipeline->name))));
+			 errhint("%s", tk_shown(tk_make_hint(tk_pipeline->name, trouble->diagnosis)))));
 }
 
 /* Asks about the next routes from "first" on together.  Returns the index after the last of them. */
@@ -1132,9 +1131,8 @@ tk_ensure_progress_topic(void)
 	}
 	if (partitions != 1)
 		tk_stop_sticky(TK_STATE_FAILED,
-					   p->remembered.started ?
-					   "If nothing else uses that topic, delete it and CALL kafka.accept_position()." :
-					   "If nothing else uses that topic, delete it and CALL kafka.resume().",
+					   p->remembered.started ? TK_BECAUSE(PROGRESS_TOPIC_WIDENED) :
+					   TK_BECAUSE(PROGRESS_TOPIC_UNFIT, "delete it"),
 					   "progress topic \"%s\" has %d partitions instead of 1", p->progress_topic, partitions);
 
 	deadline = tk_now_us() + POLICY_PATIENCE_US;
@@ -1148,8 +1146,9 @@ tk_ensure_progress_topic(void)
 				 errdetail("If retention deletes the pipeline's position, its next start stops.")));
 	else if (strcmp(policy, "compact") != 0)
 		tk_stop_sticky(TK_STATE_FAILED,
-					   psprintf("If nothing else uses that topic, run %s and then CALL kafka.resume().",
-								tk_propose_topic_setting(p->progress_topic, "cleanup.policy=compact")),
+					   TK_BECAUSE(PROGRESS_TOPIC_UNFIT,
+								  psprintf("run %s", tk_propose_topic_setting(p->progress_topic,
+																			  "cleanup.policy=compact"))),
 					   "progress topic \"%s\" has cleanup.policy \"%s\": Kafka would delete the pipeline's position",
 					   p->progress_topic, policy);
 }

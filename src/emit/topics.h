@@ -26,7 +26,7 @@ typedef struct TkTopicRoute
 	bool		chosen_by_data; /* a record names it, and no definition */
 	char	   *problem;		/* why the topic can't be used; NULL: it can, or wasn't tried */
 	TkAsked		problem_asked;	/* when that was found */
-	const char *hint;			/* what helps against it; a constant */
+	TkStateCause cause;			/* of the problem */
 	int			known_partitions;	/* it has at least so many; only records that name a partition ask */
 	TkAsked		partitions_asked;	/* when a partition was found missing */
 	bool		reserved;		/* for the pipeline's own records: no table may have it */
@@ -112,14 +112,12 @@ extern const char *tk_table_topic(Oid relid, const char *schema, const char *tab
 extern TkTopicRoute *tk_table_route(const TkChangeId *id, Oid relid, const char *schema, const char *table,
 									TkTableTrouble *trouble);
 
-#define TK_NO_OUTBOX_HINT "CALL kafka.skip() goes on without this event. Then insert it again with other values."
-
 /*
  * The same as tk_find_route() for a topic that a row of an outbox names.  NULL: no outbox may write to it.
- * *stop_hint is set if that is a mistake of the definition, which stops the pipeline instead of making dead letters.
+ * *stop is set if that is a mistake of the definition, which stops the pipeline instead of making dead letters.
  */
 extern TkTopicRoute *tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char **problem,
-									 const char **stop_hint);
+									 TkDiagnosis *stop);
 
 /* Makes sure that a topic exists, and keeps it for the pipeline's own records. */
 extern TkTopicRoute *tk_reserved_route(const char *topic);

@@ -63,7 +63,7 @@ init_metadata(void)
 
 	collections = hash_create("transactional_kafka collections", 16, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 	if (problem != NULL)
-		tk_stop_sticky(TK_STATE_FAILED, "Change the option topic_rules, then CALL kafka.resume().",
+		tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(OPTION_REFUSED, "Change the option topic_rules."),
 					   "topic of transaction metadata: %s", problem);
 	metadata_route = tk_reserved_route(name.topic);
 	if (!tk_transaction_schemas(tk_encode_options, &metadata_schemas))
@@ -71,7 +71,7 @@ init_metadata(void)
 				(errcode(ERRCODE_OUT_OF_MEMORY),
 				 errmsg("out of memory")));
 	if (!tk_schemas_register(&metadata_schemas, name.topic, &trouble))
-		tk_stop_sticky(TK_STATE_FAILED, trouble.hint, "%s", trouble.reason);
+		tk_stop_sticky(TK_STATE_FAILED, trouble.diagnosis, "%s", trouble.reason);
 }
 
 void

@@ -120,7 +120,7 @@ check_columns(Relation rel)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_COLUMN),
 				 errmsg("table kafka.checkpoint does not have the columns that this library expects"),
-				 errhint("After an update of the extension the server must be restarted; then CALL kafka.resume().")));
+				 errhint("After an update of the extension the server must be restarted.")));
 }
 
 /* PostgreSQL's functions for catalogs support only plain indexes. */
@@ -135,7 +135,7 @@ check_index(Oid oid)
 				(errcode(ERRCODE_UNDEFINED_COLUMN),
 				 errmsg("index \"%s\" of table kafka.checkpoint is of a kind that can't be kept up",
 						RelationGetRelationName(index)),
-				 errhint("DROP INDEX kafka.%s, then CALL kafka.resume().",
+				 errhint("DROP INDEX kafka.%s.",
 						 quote_identifier(RelationGetRelationName(index)))));
 	index_close(index, AccessShareLock);
 }

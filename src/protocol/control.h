@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "kafka/kafka_result.h"
+#include "server/causes.h"
 #include "server/report.h"
 
 #define TK_NORETURN __attribute__((noreturn))
@@ -38,9 +39,9 @@ extern bool tk_is_running(void);
 
 /*
  * Ends this start in a state that only the operator ends.  The format is the
- * reason; hint may be NULL.  All text is UTF-8.
+ * reason.  All text is UTF-8.
  */
-extern void tk_stop_sticky(TkPipelineStateKind state, const char *hint, const char *reason,...)
+extern void tk_stop_sticky(TkPipelineStateKind state, TkDiagnosis diagnosis, const char *reason,...)
 			__attribute__((noreturn, format(printf, 3, 4)));
 
 /* Raises a failed call to Kafka as the error, or the sticky state, that it is. */

@@ -68,11 +68,9 @@ static void
 stop_as_copy(const char *original, const char *lost)
 {
 	if (lost != NULL)
-		tk_stop_sticky(TK_STATE_SLOT_LOST, "On a copy, CALL kafka.drop_pipeline().",
+		tk_stop_sticky(TK_STATE_SLOT_LOST, TK_BECAUSE(CLONE_WITHOUT_SLOT),
 					   "%s, and this server is a copy of \"%s\", which is running it", lost, original);
-	tk_stop_sticky(TK_STATE_FENCED,
-				   "On a copy, CALL kafka.drop_pipeline(). "
-				   "If this server is to replace the other one, stop that one and CALL kafka.resume().",
+	tk_stop_sticky(TK_STATE_FENCED, TK_BECAUSE(CLONE),
 				   "another live instance of this database owns the pipeline: "
 				   "this server is a copy of \"%s\", which is running it", original);
 }

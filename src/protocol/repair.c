@@ -204,8 +204,7 @@ is_aborted_repair(const TkTransactionDescription *found)
 static void
 stop_after_aborted_repair(const char *id)
 {
-	tk_stop_sticky(TK_STATE_DIVERGED,
-				   "CALL kafka.accept_position() goes on from there; then CALL kafka.repair() fixes the topics.",
+	tk_stop_sticky(TK_STATE_DIVERGED, TK_BECAUSE(MARKERS_LOST),
 				   "records of the last checkpoints may be lost: Kafka has aborted the transaction "
 				   "that was to write missing commit markers of transactional id \"%s\" (KAFKA-20734)",
 				   id);

@@ -137,17 +137,13 @@ read_progress(TkProgress *progress)
 		{
 			if (p->accepting && p->remembered.started)
 				return NULL;
-			tk_stop_sticky(TK_STATE_DIVERGED,
-						   "Find out who wrote to the progress topic. CALL kafka.accept_position() goes on from there; "
-						   "then CALL kafka.repair() fixes the topics.",
-						   "%s", error.message);
+			tk_stop_sticky(TK_STATE_DIVERGED, TK_BECAUSE(PROGRESS_UNREADABLE), "%s", error.message);
 		}
 	} while (tk_kafka_again(status, &error, deadline, "reading the progress topic"));
 
 	/* An ordinary topic that the option progress_topic names would be closed to everybody else. */
 	if (!found && !p->remembered.started && tk_progress_has_strangers(start.reader))
-		tk_stop_sticky(TK_STATE_FAILED,
-					   "CALL kafka.drop_pipeline(), and create the pipeline with another progress_topic.",
+		tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(PROGRESS_TOPIC_FOREIGN),
 					   "topic \"%s\" can't be its progress topic: it has records that no pipeline has written",
 					   p->progress_topic);
 	return found ? progress : NULL;
@@ -169,21 +165,15 @@ remember(const TkProgress *progress, TkRemembered *mine, TkCommittables *rows)
 }
 
 /* The worker proposes the end of what this server has sent, but after a promotion Kafka may have more than that. */
-static const char *
-propose_position(const TkProgress *progress, const TkRemembered *mine)
+static TkDiagnosis
+diagnose_divergence(const TkProgress *progress, const TkRemembered *mine)
 {
-	static char hint[TK_REASON_MAX];
 	uint64_t	fork = progress != NULL && strcmp(progress->uuid, mine->uuid) == 0 ?
 	tk_timeline_end(mine, progress->timeline) : 0;
 
 	if (fork == 0 || progress->end_lsn < fork)
-		return "Unless this server is a clone, CALL kafka.accept_position() goes on from there; "
-			"then CALL kafka.repair() fixes the topics.";
-	snprintf(hint, sizeof(hint), "If this server is to take the old primary's place, "
-			 "CALL kafka.accept_position('%s', '%X/%0*X') goes on from its promotion; "
-			 "then CALL kafka.repair() fixes the topics.",
-			 tk_pipeline->name, (unsigned) (fork >> 32), mine->lsn_width, (unsigned) fork);
-	return hint;
+		return TK_BECAUSE(KAFKA_DIFFERS);
+	return TK_BECAUSE(KAFKA_AHEAD,.position = fork);
 }
 
 /*
@@ -194,23 +184,20 @@ static void
 ask_for_position_again(const TkProgress *progress)
 {
 	static const char before[] = "kafka.accept_position() was called before this server was promoted, and may have been carried out";
-	static const char find_out[] = "Find out what Kafka holds, and CALL kafka.accept_position() again.";
 	const TkRemembered *mine = &tk_pipeline->remembered;
 	uint64_t	fork;
 	uint64_t	held_end;
-	char		hint[TK_REASON_MAX];
 
 	if (progress == NULL)
-		tk_stop_sticky(TK_STATE_DIVERGED, find_out, "%s; the progress topic holds no record", before);
+		tk_stop_sticky(TK_STATE_DIVERGED, TK_BECAUSE(POSITION_UNKNOWN),
+					   "%s; the progress topic holds no record", before);
 	fork = tk_timeline_end(mine, progress->timeline);
 	if (fork == 0)
-		tk_stop_sticky(TK_STATE_DIVERGED, find_out,
+		tk_stop_sticky(TK_STATE_DIVERGED, TK_BECAUSE(POSITION_UNKNOWN),
 					   "%s; the progress record was written on timeline %u, which is no ancestor of this server's timeline %u",
 					   before, progress->timeline, mine->timeline);
 	held_end = progress->end_lsn > fork ? fork : progress->end_lsn;
-	snprintf(hint, sizeof(hint), "CALL kafka.accept_position('%s', '%X/%0*X') skips and repeats nothing.",
-			 tk_pipeline->name, (unsigned) (held_end >> 32), mine->lsn_width, (unsigned) held_end);
-	tk_stop_sticky(TK_STATE_DIVERGED, hint,
+	tk_stop_sticky(TK_STATE_DIVERGED, TK_BECAUSE(ACCEPTED_ELSEWHERE,.position = held_end),
 				   "%s; Kafka has everything up to %X/%0*X%s", before,
 				   (unsigned) (held_end >> 32), mine->lsn_width, (unsigned) held_end,
 				   progress->end_lsn > held_end ? ", and transactions that this server lacks" : "");
@@ -232,12 +219,9 @@ judge(const TkProgress *progress, const TkRemembered *mine, bool settled)
 		tk_pipeline->relayed->is_outrun = progress->checkpoint >= mine->committed ||
 			strcmp(progress->uuid, mine->uuid) != 0;
 	if (verdict == TK_VERDICT_DIVERGED)
-		tk_stop_sticky(TK_STATE_DIVERGED, propose_position(progress, mine), "%s", reason);
+		tk_stop_sticky(TK_STATE_DIVERGED, diagnose_divergence(progress, mine), "%s", reason);
 	if (verdict == TK_VERDICT_FENCED)
-		tk_stop_sticky(TK_STATE_FENCED,
-					   "Unless this server is a clone, stop the other server, "
-					   "and then CALL kafka.accept_position() to go on here.",
-					   "%s", reason);
+		tk_stop_sticky(TK_STATE_FENCED, TK_BECAUSE(TAKEN_OVER), "%s", reason);
 	return verdict;
 }
 
@@ -487,9 +471,7 @@ check_slot_position(uint64_t known)
 
 	if (tk_pipeline->accepting || tk_pipeline->accepted_elsewhere || start.settled_lsn == 0 || position <= limit)
 		return;
-	tk_stop_sticky(TK_STATE_SLOT_LOST,
-				   "Transactions may be missing in Kafka. CALL kafka.accept_position() goes on without them; "
-				   "then CALL kafka.repair() fixes the topics.",
+	tk_stop_sticky(TK_STATE_SLOT_LOST, TK_BECAUSE(SLOT_ADVANCED),
 				   "its replication slot stands at %X/%0*X, beyond %X/%0*X, the last position of the pipeline: somebody has advanced it or created it again",
 				   (unsigned) (position >> 32), width, (unsigned) position, (unsigned) (limit >> 32), width, (unsigned) limit);
 }
@@ -676,11 +658,7 @@ tk_recover(void)
 	}
 	redrive(found);				/* 2 */
 	if (lost != NULL)
-		tk_stop_sticky(TK_STATE_SLOT_LOST,
-					   "Transactions may be missing in Kafka. "
-					   "Unless this server is a clone, CALL kafka.accept_position() goes on without them; "
-					   "then CALL kafka.repair() fixes the topics.",
-					   "%s", lost);
+		tk_stop_sticky(TK_STATE_SLOT_LOST, TK_BECAUSE(SLOT_GONE), "%s", lost);
 	answer_for_record(found);
 	fence_transactional_ids(found); /* 3 */
 	decide();					/* 4 */

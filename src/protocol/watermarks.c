@@ -206,8 +206,7 @@ tk_watermarks_init(void)
 	if (!is_on())
 		return;
 	if (!tk_markers_are_guarded())
-		tk_stop_sticky(TK_STATE_FAILED,
-					   "SELECT kafka.alter_pipeline('{\"watermark_interval\": null}'); then CALL kafka.resume().",
+		tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(WATERMARKS_UNSUPPORTED),
 					   "watermarks need brokers from 3.0 on, and an authentication other than Kerberos");
 	marks.next.source = tk_pipeline->source;
 	marks.next.timeline = tk_pipeline->remembered.timeline;

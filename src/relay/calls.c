@@ -127,7 +127,7 @@ hand_over_to_supervisor(void)
 		entry->state.heartbeat = entry->state.error.sqlerrcode = 0;
 		entry->state.trouble = (TkRelayTrouble)
 		{
-			.state = "starting"
+			.state = "starting",.cause = TK_BECAUSE_RELAY_STARTING
 		};
 		entry->state.survey = entry->state.yield = true;
 		entry->state.is_replaced = false;

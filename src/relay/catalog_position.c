@@ -68,14 +68,15 @@ begin_wait(const TkRelay *relay)
 static void
 show_wait(const char *transaction)
 {
-	const char *hint = "The relay goes on when that transaction has ended.";
-
 	if (transaction == NULL || tk_now_us() < wait.due_us)
 		return;
 	wait.due_us = tk_deadline_in(PATIENCE_MS / 5);
-	tk_show_relay_state(wait.relay, "starting", psprintf("it waits for %s at the source", transaction), hint);
+	tk_show_relay_state(wait.relay, "starting", psprintf("it waits for %s at the source", transaction),
+						TK_BECAUSE(SOURCE_TRANSACTION));
 	if (!wait.is_told)
-		ereport(NOTICE, (errmsg("the relay waits for %s at the source", transaction), errhint("%s", hint)));
+		ereport(NOTICE,
+				(errmsg("the relay waits for %s at the source", transaction),
+				 tk_errcause(wait.relay->name, TK_BECAUSE(SOURCE_TRANSACTION))));
 	wait.is_told = true;
 }
 
@@ -83,7 +84,7 @@ static void
 end_wait(void)
 {
 	if (wait.is_told)
-		tk_show_relay_state(wait.relay, "starting", NULL, NULL);
+		tk_show_relay_state(wait.relay, "starting", NULL, TK_BECAUSE(RELAY_STARTING));
 }
 
 static void

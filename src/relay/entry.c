@@ -154,7 +154,10 @@ tk_take_relay_entry(void)
 		entry->applied.count = 0;
 		entry->state = (TkRelayState)
 		{
-			.limit = TK_GATE_OPEN,.trouble.state = "starting"
+			.limit = TK_GATE_OPEN,.trouble =
+			{
+				.state = "starting",.cause = TK_BECAUSE_RELAY_STARTING
+			}
 		};
 	}
 	LWLockRelease(relays->lock);

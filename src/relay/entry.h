@@ -16,6 +16,8 @@
 
 #define TK_GATE_OPEN PG_UINT64_MAX
 
+#include "server/causes.h"
+
 /* A hint may list the columns of a table. */
 #define TK_RELAY_TEXT_MAX 2048
 
@@ -23,6 +25,7 @@
 typedef struct TkRelayTrouble
 {
 	char		state[16];		/* empty: there is no trouble */
+	TkStateCause cause;
 	char		reason[512];
 	char		hint[TK_RELAY_TEXT_MAX];
 } TkRelayTrouble;

@@ -49,13 +49,6 @@
 	"SELECT name FROM kafka.pipeline p WHERE NOT dropping AND NOT EXISTS (SELECT FROM kafka.checkpoint c " \
 	"WHERE c.pipeline_id = p.pipeline_id AND state = 'committed' AND end_lsn >= $1::pg_lsn) ORDER BY 1"
 
-/* The exporters' queries in doc/ look for "disk now matters". */
-const TkRelayTrouble tk_disk_matters = {
-	.reason = "the relay's disk now matters: the source no longer keeps all that a new relay would need, because the "
-	"slot had reached half of its max_slot_wal_keep_size",
-	.hint = "Keep the relay's disk until the pipelines have caught up."
-};
-
 static char stamp[40];			/* kafka.relay_stamp_notes() when the notes were last written */
 static int64 due_us;
 static TkAppliedPosition in_round[2];
@@ -91,7 +84,7 @@ store_reliance(const TkRelay *relay, bool relies_on_disk)
 	tk_relay_commit();
 	stored_reliance = relies_on_disk;
 	if (relies_on_disk)
-		ereport(LOG, (errmsg("relay \"%s\": %s", relay->name, tk_disk_matters.reason)));
+		ereport(LOG, (errmsg("relay \"%s\": %s", relay->name, TK_DISK_MATTERS)));
 	else if (relay->confirms_kafka)
 		ereport(LOG, (errmsg("relay \"%s\": the source again keeps each change until Kafka has it", relay->name)));
 }
@@ -166,7 +159,7 @@ pass_round(const TkRelay *relay, bool relies_on_disk)
 	if (error == NULL && late == NULL)
 	{
 		late_us = due_us + (int64) LATE_MS * 1000;
-		tk_show_held_slot(NULL, NULL);
+		tk_show_held_slot(NULL, TK_NO_CAUSE);
 		if (!relay->confirms_kafka)
 			return;
 		TK_SET_RELAY_STATE(in_kafka, in_round[1]);
@@ -179,15 +172,12 @@ pass_round(const TkRelay *relay, bool relies_on_disk)
 	}
 	else if (began_us > late_us && error != NULL)
 		tk_show_held_slot(psprintf("it can't keep its notes for a successor at the source: %s", error->message),
-						  error->hint != NULL ? error->hint : "The relay tries again by itself.");
+						  TK_BECAUSE(NOTES_FAIL,.hint = error->hint));
 	else if (late != NULL && relies_on_disk)
-		tk_show_held_slot(psprintf("pipeline \"%s\" is behind", late),
-						  "The view kafka.pipelines says what that pipeline waits for.");
+		tk_show_held_slot(psprintf("pipeline \"%s\" is behind", late), TK_BECAUSE(PIPELINE_BEHIND));
 	else if (began_us > late_us)
 		tk_show_held_slot(psprintf("the source keeps its WAL until pipeline \"%s\" has committed it in Kafka", late),
-						  psprintf("The view kafka.pipelines says what that pipeline waits for. To let the relay's "
-								   "disk keep the changes instead, CALL kafka.alter_relay(%s, options => "
-								   "'{\"confirm\": \"disk\"}').", quote_literal_cstr(relay->name)));
+						  TK_BECAUSE(PIPELINE_HOLDS_WAL));
 }
 
 /*
@@ -208,7 +198,7 @@ tk_tend_handover(const TkRelay *relay, const TkRelayState *state)
 							  TK_ARGS(find_applied(relay)));
 	if (wait.nrows > 0)
 	{
-		tk_show_held_slot(tk_text_at(wait, 0, 0), tk_text_at(wait, 0, 1));
+		tk_show_held_slot(tk_text_at(wait, 0, 0), TK_BECAUSE(AWAITS_PIPELINES, tk_text_at(wait, 0, 1)));
 		if (state->notes_wanted_us > state->noted_us)
 			tk_send_heartbeat();	/* tells whether another relay has adopted the slot */
 		TK_SET_RELAY_STATE(noted_us, state->notes_wanted_us);

@@ -12,7 +12,8 @@
 #include "server/relayed/handover.h"
 
 /* What kafka.relays shows while the slot has passed changes that Kafka may lack (tap/confirmation.c) */
-extern const TkRelayTrouble tk_disk_matters;
+#define TK_DISK_MATTERS "the relay's disk now matters: the source no longer keeps all that a new relay would need, " \
+	"because the slot had reached half of its max_slot_wal_keep_size"
 
 /* The supervisor calls the first before its loop, and the second in that loop.  Both need a transaction. */
 extern void tk_begin_handover(void);

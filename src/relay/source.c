@@ -16,6 +16,7 @@
 #include "relay/source.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/process.h"
+#include "server/runtime/remedies.h"
 #include "server/version.h"
 
 #define PLACEHOLDER "kafka_relay_NAME"
@@ -206,7 +207,7 @@ tk_raise_outdated_source(const TkRelay *relay, const char *failure)
 					TK_OLDEST_SOURCE_VERSION, failure != NULL ? ", and their update fails: " : "",
 					failure != NULL ? failure : ""),
 			 errdetail("The source keeps all changes until the objects are updated."),
-			 errhint("%s", tk_propose_update(relay))));
+			 tk_errcause(relay->name, TK_BECAUSE(SOURCE_OUTDATED, tk_propose_update(relay)))));
 }
 
 char *

@@ -291,17 +291,10 @@ follow_source(void)
 static bool
 check_relay(void)
 {
-	const char *name = quote_literal_cstr(relay->name);
-
 	if (tk_mode != TK_MODE_SEND)
-		tk_show_relay_state(relay, "off", TK_MODE_OFF_REASON,
-							psprintf("If this server is the relay, set transactional_kafka.mode to send, and reload. "
-									 "Only on a clone of the relay, CALL kafka.drop_relay(%s).", name));
+		tk_show_relay_state(relay, "off", TK_MODE_OFF_REASON, TK_BECAUSE(RELAY_MODE_OFF));
 	else if (!OidIsValid(relay->subscription))
-		tk_show_relay_state(relay, "failed", "its subscription was dropped",
-							psprintf("CALL kafka.alter_relay(%s, source => '<connection string>'), "
-									 "and then kafka.resync_relay(%s).",
-									 name, name));
+		tk_show_relay_state(relay, "failed", "its subscription was dropped", TK_BECAUSE(SUBSCRIPTION_DROPPED));
 	else if (relay->is_released)
 		tk_show_release(relay);
 	else
@@ -321,8 +314,7 @@ remove_unfinished_relay(void)
 		tk_show_relay_state(relay, "failed",
 							psprintf("its creation was interrupted, and it can't be removed from the source: %s",
 									 error->message),
-							psprintf("The relay tries again by itself. CALL kafka.drop_relay(%s) gives up, "
-									 "and says what to run at the source.", quote_literal_cstr(relay->name)));
+							TK_BECAUSE(CREATION_UNFINISHED));
 	return error == NULL;
 }
 

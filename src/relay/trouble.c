@@ -1,6 +1,6 @@
 /*
  * trouble.c
- *	  Turns errors into the state of a relay, and chooses the hint.
+ *	  Turns errors into the state of a relay, and chooses the cause.
  *
  * resync_relay() drops the slot with all changes that it keeps.  So a hint proposes that call only if the slot is gone,
  * or can never deliver these changes.  If only this relay can't apply them, and has "confirm": "kafka", the hint
@@ -14,70 +14,61 @@
 #include "relay/source.h"
 #include "relay/trouble.h"
 #include "server/runtime/process.h"
-#include "server/runtime/state_hints.h"
 #include "sql/tables/copy_selection.h"
 
 #define LASTING_REPEATS 4
 
-#define RETRY_HINT "The relay tries again by itself. No change is lost while the source has its slot."
 #define TOO_LARGE "invalid memory alloc request size "
 
 static char unfit_hint[TK_RELAY_TEXT_MAX] = "";
 
-char *
-tk_propose_installation(const TkRelay *relay)
+TkDiagnosis
+tk_diagnose_missing_objects(const TkRelay *relay)
 {
-	return psprintf("CALL kafka.alter_relay(%s) creates what the source lacks, and keeps the slot.",
-					quote_literal_cstr(relay->name));
-}
-
-char *
-tk_propose_resync(const TkRelay *relay)
-{
-	return psprintf("CALL kafka.resync_relay(%s) goes on with a new slot, and copies the tables that differ. "
-					"Consumers then get the present rows, but not the changes in between.",
-					quote_literal_cstr(relay->name));
-}
-
-char *
-tk_propose_attaching(const TkRelay *relay)
-{
-	if (!relay->confirms_kafka)
-		return tk_propose_resync(relay);
-	return psprintf("If a call of resync_relay was interrupted, repeat it: CALL kafka.resync_relay(%s). Otherwise that "
-					"call would drop changes that Kafka lacks. " TK_ADOPTION_HINT, quote_literal_cstr(relay->name));
+	return relay->role != NULL ? TK_BECAUSE(SCRIPT_NEEDED, tk_propose_script(relay, relay->role)) :
+		TK_BECAUSE(OBJECTS_MISSING);
 }
 
 /* An adoption leaves out only the changes of the table that has left its root, and warns of these. */
-static char *
-propose_past_partition(const TkRelay *relay, const TkApplyError *error)
+static TkDiagnosis
+diagnose_past_partition(const TkRelay *relay, const TkApplyError *error)
 {
-	return psprintf("%s Otherwise: %s", error->hint,
-					relay->confirms_kafka ? TK_ADOPTION_HINT : tk_propose_resync(relay));
+	const char *advice = psprintf("%s Otherwise:", error->hint);
+
+	return relay->confirms_kafka ? TK_BECAUSE(NEEDS_ADOPTION, advice) : TK_BECAUSE(STREAM_UNREADABLE, advice);
 }
 
 char *
 tk_propose_grants(const TkRelay *relay, const char *grantee)
 {
 	return psprintf("At the source, grant the denied right to %s. For an object in schema %s do this instead: %s",
-					grantee, relay->prefix,
-					relay->role != NULL ? tk_propose_script(relay, relay->role) : tk_propose_installation(relay));
+					grantee, relay->prefix, tk_make_hint(relay->name, tk_diagnose_missing_objects(relay)));
 }
 
-void
-tk_show_relay_state(const TkRelay *relay, const char *state, const char *reason, const char *hint)
+TkRelayTrouble
+tk_make_relay_trouble(const char *name, const char *state, const char *reason, TkDiagnosis diagnosis)
 {
-	static TkRelayTrouble logged;
-	TkRelayTrouble trouble = {0};
+	TkRelayTrouble trouble = {.cause = diagnosis.cause};
+	char	   *hint = tk_make_hint(name, diagnosis);
 
 	tk_copy_text(trouble.state, sizeof(trouble.state), state != NULL ? state : "");
 	tk_copy_text(trouble.reason, sizeof(trouble.reason), reason != NULL ? reason : "");
-	tk_copy_text(trouble.hint, sizeof(trouble.hint), hint != NULL ? hint : "");
+	tk_copy_text(trouble.hint, sizeof(trouble.hint), hint);
+	pfree(hint);
+	return trouble;
+}
+
+void
+tk_show_relay_state(const TkRelay *relay, const char *state, const char *reason, TkDiagnosis diagnosis)
+{
+	static TkRelayTrouble logged;
+	TkRelayTrouble trouble = tk_make_relay_trouble(relay->name, state, reason, diagnosis);
+
 	TK_SET_RELAY_STATE(trouble, trouble);
 	if (reason != NULL && strcmp(trouble.reason, logged.reason) != 0)
 		ereport(LOG,
 				(errmsg("relay \"%s\" is %s: %s", relay->name, state != NULL ? state : "running", reason),
-				 hint != NULL ? errhint("%s", hint) : 0));
+				 trouble.hint[0] != '\0' ? errhint("%s", trouble.hint) : 0));
 	logged = trouble;
 }
 
@@ -93,25 +84,31 @@ tk_is_passing_error(int sqlerrcode)
 void
 tk_show_supervisor_error(const TkRelay *relay, const ErrorData *error)
 {
-	const char *hint = error->hint != NULL ? error->hint : RETRY_HINT;
+	TkDiagnosis diagnosis = tk_diagnose_error(error, TK_BECAUSE(RELAY_RETRIES));
 	int			code = error->sqlerrcode;
+	bool		lacks_objects = code == ERRCODE_UNDEFINED_SCHEMA || code == ERRCODE_UNDEFINED_TABLE ||
+	code == ERRCODE_UNDEFINED_FUNCTION;
 
-	if (code == ERRCODE_UNDEFINED_SCHEMA || code == ERRCODE_UNDEFINED_TABLE || code == ERRCODE_UNDEFINED_FUNCTION)
-		tk_show_relay_state(relay, "failed", error->message, relay->role == NULL ? tk_propose_installation(relay) :
-							tk_propose_script(relay, relay->role));
-	else if (code == ERRCODE_INSUFFICIENT_PRIVILEGE && error->hint == NULL)
-		tk_show_relay_state(relay, "retrying", error->message, tk_propose_grants(relay, "the relay's role"));
+	if (diagnosis.cause == TK_BECAUSE_SOURCE_OUTDATED)
+	{
+		if (lacks_objects)
+			diagnosis.hint = tk_make_hint(relay->name, tk_diagnose_missing_objects(relay));
+	}
+	else if (lacks_objects)
+		diagnosis = tk_diagnose_missing_objects(relay);
+	else if (code == ERRCODE_INSUFFICIENT_PRIVILEGE)
+		diagnosis = TK_BECAUSE(RIGHT_MISSING,
+							   error->hint != NULL ? error->hint : tk_propose_grants(relay, "the relay's role"));
 	else if (code == ERRCODE_DUPLICATE_OBJECT)
-		tk_show_relay_state(relay, "failed", error->message, hint);
+		diagnosis.cause = TK_BECAUSE_RELAY_ERROR;
 	else if (code == ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION || code == ERRCODE_READ_ONLY_SQL_TRANSACTION)
-		tk_show_relay_state(relay, "retrying", error->message,
-							psprintf("%s %s, CALL kafka.alter_relay(%s, source => '<connection string>').", hint,
-									 relay->login == TK_LOGIN_AWS ? "For another address" :
-									 "If the password has changed and is in a file, edit that file. "
-									 "For another address or password in the connection string",
-									 quote_literal_cstr(relay->name)));
-	else
-		tk_show_relay_state(relay, "retrying", error->message, hint);
+		diagnosis = TK_BECAUSE(SOURCE_UNREACHABLE,
+							   psprintf("%s %s", tk_make_hint(relay->name, diagnosis),
+										relay->login == TK_LOGIN_AWS ? "For another address" :
+										"If the password has changed and is in a file, edit that file. "
+										"For another address or password in the connection string"));
+	tk_show_relay_state(relay, lacks_objects || code == ERRCODE_DUPLICATE_OBJECT ? "failed" : "retrying",
+						error->message, diagnosis);
 }
 
 /*
@@ -159,31 +156,29 @@ tk_show_apply_error(const TkRelay *relay, const TkApplyError *error, const char 
 
 	if (passes && awaits_source && tk_is_passing_error(error->sqlerrcode))
 		tk_show_relay_state(relay, "retrying", "it has connected again, and waits for the source's next transaction",
-							"The relay goes on by itself. The source first reads the WAL that the slot retains, "
-							"which can take minutes after a large migration.");
+							TK_BECAUSE(SOURCE_REREADS));
 	else if (error->is_at_start && is_of_walsender && slot_user != NULL && strstr(error->message, slot_user) != NULL)
 		tk_show_relay_state(relay, "retrying", psprintf("process %s at the source still uses its slot", slot_user),
-							"The source ends the process of a lost connection after wal_sender_timeout. If this "
-							"lasts, look for a clone of the relay in the source's pg_stat_replication.");
+							TK_BECAUSE(SLOT_IN_USE));
 	else if (passes)
-		tk_show_relay_state(relay, "retrying", reason, RETRY_HINT);
+		tk_show_relay_state(relay, "retrying", reason, TK_BECAUSE(RELAY_RETRIES));
 	else if (error->sqlerrcode == ERRCODE_INVALID_COLUMN_REFERENCE)
-		tk_show_relay_state(relay, unfit_hint[0] != '\0' ? "failed" : "retrying", reason, unfit_hint);
+		tk_show_relay_state(relay, unfit_hint[0] != '\0' ? "failed" : "retrying", reason,
+							TK_BECAUSE(COPY_UNFIT, unfit_hint));
 	else if (error->sqlerrcode == ERRCODE_NO_DATA_FOUND && error->hint[0] != '\0')	/* receiver/relations.sql */
-		tk_show_relay_state(relay, "failed", reason, propose_past_partition(relay, error));
+		tk_show_relay_state(relay, "failed", reason, diagnose_past_partition(relay, error));
 	else if (error->hint[0] != '\0')
-		tk_show_relay_state(relay, "failed", reason, error->hint);
+		tk_show_relay_state(relay, "failed", reason, TK_BECAUSE(RELAY_ERROR,.hint = error->hint));
 	else if (error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE)
-		tk_show_relay_state(relay, "failed", reason, "On the relay, grant the denied right to role kafka_relay, and "
-							"see that a superuser owns the subscription. The source keeps all changes meanwhile.");
+		tk_show_relay_state(relay, "failed", reason, TK_BECAUSE(APPLY_DENIED));
 	else if (lacks_publication(relay, error))
-		tk_show_relay_state(relay, "failed", reason, tk_propose_resync(relay));
+		tk_show_relay_state(relay, "failed", reason, TK_BECAUSE(STREAM_UNREADABLE));
 	else if (has_unreadable_record(error))
 		tk_show_relay_state(relay, "failed", reason,
-							psprintf("Before PostgreSQL 16 no slot can pass a logical message of 1 GB. If a role has "
-									 "written one, revoke EXECUTE on the functions pg_logical_emit_message from PUBLIC "
-									 "at the source. Then %s", tk_propose_resync(relay)));
+							TK_BECAUSE(STREAM_UNREADABLE,
+									   "Before PostgreSQL 16 no slot can pass a logical message of 1 GB. If a role has "
+									   "written one, revoke EXECUTE on the functions pg_logical_emit_message "
+									   "from PUBLIC at the source. Then"));
 	else
-		tk_show_relay_state(relay, "failed", reason, "Correct the cause, of which the relay's log has the details. "
-							"The relay tries again by itself, and the source keeps all changes meanwhile.");
+		tk_show_relay_state(relay, "failed", reason, TK_BECAUSE(RELAY_ERROR));
 }

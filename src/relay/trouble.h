@@ -9,9 +9,14 @@
 
 #include "relay/definition.h"
 #include "relay/entry.h"
+#include "server/runtime/remedies.h"
 
 /* Shows a state in kafka.relays, and logs it if it is new.  With the state NULL a reason is only advice. */
-extern void tk_show_relay_state(const TkRelay *relay, const char *state, const char *reason, const char *hint);
+extern void tk_show_relay_state(const TkRelay *relay, const char *state, const char *reason, TkDiagnosis diagnosis);
+
+/* Returns what kafka.relays shows for that. */
+extern TkRelayTrouble tk_make_relay_trouble(const char *name, const char *state, const char *reason,
+											TkDiagnosis diagnosis);
 
 /* The same for an error of the supervisor, and of the apply worker.  slot_user: the slot's active_pid, or NULL. */
 extern void tk_show_supervisor_error(const TkRelay *relay, const ErrorData *error);
@@ -24,12 +29,8 @@ extern void tk_study_apply_error(const TkApplyError *error);
 /* Is it an error of the connection, or a conflict with another transaction? */
 extern bool tk_is_passing_error(int sqlerrcode);
 
-/* Return hints: for objects that the source lacks, and for a stream that can't go on by any other means. */
-extern char *tk_propose_installation(const TkRelay *relay);
-extern char *tk_propose_resync(const TkRelay *relay);
-
-/* Returns the hint for a subscription that has lost its tables, while the source still has the slot. */
-extern char *tk_propose_attaching(const TkRelay *relay);
+/* For objects that the source lacks.  An administrator who has prepared the source must create them. */
+extern TkDiagnosis tk_diagnose_missing_objects(const TkRelay *relay);
 
 /* Returns a hint for a right that the source has denied, and that rights.sql doesn't know. */
 extern char *tk_propose_grants(const TkRelay *relay, const char *grantee);

@@ -268,8 +268,6 @@ void
 tk_show_release(const TkRelay *relay)
 {
 	tk_show_relay_state(relay, "stopped", "it has released its source for an upgrade, and the source keeps no changes",
-						psprintf("After the upgrade, or to cancel it, CALL kafka.resync_relay(%s, unchanged => true). "
-								 "Leave that argument out if anybody has written since the release.",
-								 quote_literal_cstr(relay->name)));
+						TK_BECAUSE(RELEASED));
 	TK_SET_RELAY_STATE(noted_us, tk_now_us());
 }

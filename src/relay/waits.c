@@ -21,6 +21,7 @@
 #include "relay/entry.h"
 #include "relay/handover.h"
 #include "relay/supply/automatic.h"
+#include "relay/trouble.h"
 #include "relay/waits.h"
 #include "relay/watch.h"
 #include "server/catalog/members.h"
@@ -363,29 +364,28 @@ explain_missing_supervisor(TkRelayTrouble *trouble)
 {
 	const char *state = "standby";
 	const char *reason = "";
-	const char *hint = "";
+	TkDiagnosis diagnosis = TK_BECAUSE(STANDBY);
 
 	if (tk_is_catalog_outdated())
-		state = tk_explain_outdated_catalog(&reason, &hint);
+		state = tk_explain_outdated_catalog(&reason, &diagnosis);
 	else if (!RecoveryInProgress())
 	{
 		state = "starting";
 		reason = "its supervisor does not run";
-		hint = "If this lasts, raise max_worker_processes and restart.";
+		diagnosis = TK_BECAUSE(NO_SUPERVISOR);
 	}
-	tk_copy_text(trouble->state, sizeof(trouble->state), state);
-	tk_copy_text(trouble->reason, sizeof(trouble->reason), reason);
-	tk_copy_text(trouble->hint, sizeof(trouble->hint), hint);
+	*trouble = tk_make_relay_trouble("", state, reason, diagnosis);
 }
 
-/* SQL: kafka.live_relay() returns record */
+/* SQL: kafka.live_relay() returns record.  In an older catalog it lacks the last columns. */
 Datum
 tk_live_relay(PG_FUNCTION_ARGS)
 {
 	TkRelayState state;
 	TupleDesc	descriptor;
-	Datum		values[6];
-	bool		nulls[6];
+	Datum		values[8];
+	bool		nulls[8];
+	TkStateCause cause;
 
 	if (get_call_result_type(fcinfo, NULL, &descriptor) != TYPEFUNC_COMPOSITE)
 		elog(ERROR, "return type must be a row type");
@@ -400,17 +400,23 @@ tk_live_relay(PG_FUNCTION_ARGS)
 		memset(&state.trouble, 0, sizeof(state.trouble));
 	values[0] = CStringGetTextDatum(state.trouble.state[0] != '\0' ? state.trouble.state : "running");
 
-	/* An alert goes by this reason, so no other trouble may hide it. */
-	values[1] = append_text(state.trouble.reason, "; ", state.relies_on_disk ? tk_disk_matters.reason : "");
-	values[2] = append_text(state.trouble.hint, " ", state.relies_on_disk ? tk_disk_matters.hint : "");
+	/* No other trouble may hide that the disk matters. */
+	values[1] = append_text(state.trouble.reason, "; ", state.relies_on_disk ? TK_DISK_MATTERS : "");
+	values[2] = append_text(state.trouble.hint, " ",
+							state.relies_on_disk ? tk_make_hint("", TK_BECAUSE(RELIES_ON_DISK)) : "");
 	values[3] = Float8GetDatum(measure_lag(&state));
 	values[4] = Int64GetDatum(state.retained_wal);
 	values[5] = Int64GetDatum(state.wal_until_lost);
-	nulls[0] = false;
+	values[6] = BoolGetDatum(state.relies_on_disk);
+	cause = state.trouble.cause == TK_BECAUSE_NOTHING && state.relies_on_disk ? TK_BECAUSE_RELIES_ON_DISK :
+		state.trouble.cause;
+	values[7] = cause != TK_BECAUSE_NOTHING ? CStringGetTextDatum(tk_cause_name(cause)) : (Datum) 0;
+	nulls[0] = nulls[6] = false;
 	nulls[1] = state.trouble.reason[0] == '\0' && !state.relies_on_disk;
 	nulls[2] = state.trouble.hint[0] == '\0' && !state.relies_on_disk;
 	nulls[3] = state.applied_at == 0;
 	nulls[4] = !state.has_contact || state.retained_wal == -1;
 	nulls[5] = !state.has_contact || state.wal_until_lost == -1;
+	nulls[7] = cause == TK_BECAUSE_NOTHING;
 	PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(descriptor), values, nulls)));
 }

@@ -116,10 +116,9 @@ tk_show_failed_update(const char *cause)
 }
 
 void
-tk_show_held_slot(const char *reason, const char *hint)
+tk_show_held_slot(const char *reason, TkDiagnosis diagnosis)
 {
-	tk_copy_text(held_slot.reason, sizeof(held_slot.reason), reason != NULL ? reason : "");
-	tk_copy_text(held_slot.hint, sizeof(held_slot.hint), hint != NULL ? hint : "");
+	held_slot = tk_make_relay_trouble(watched->name, NULL, reason, diagnosis);
 }
 
 void
@@ -218,36 +217,34 @@ show_break(TkTextRows answer, const TkRelayState *state)
 	if (!tk_bool_at(answer, 0, HAS_SLOT))
 		tk_show_relay_state(watched, "slot_lost",
 							psprintf("its replication slot \"%s\" at the source was dropped or invalidated",
-									 watched->prefix), tk_propose_resync(watched));
+									 watched->prefix), TK_BECAUSE(SOURCE_SLOT_GONE));
 	else if (tk_bool_at(answer, 0, IS_REPLACED) && watched->awaits_heirs)
-		tk_show_relay_state(watched, "failed", "another relay of this name has the slot",
-							psprintf("Drop the pipelines of this relay, and CALL kafka.drop_relay(%s). That leaves "
-									 "the other relay alone.", quote_literal_cstr(watched->name)));
+		tk_show_relay_state(watched, "failed", "another relay of this name has the slot", TK_BECAUSE(SLOT_ADOPTED));
 	else if (tk_text_at(answer, 0, NUMBER) == NULL)
 		tk_show_relay_state(watched, "failed", "its objects at the source belong to another relay, or to none",
-							tk_bool_at(answer, 0, IS_REPLACED) ? psprintf("If a new relay has adopted the slot, shut "
-																		  "this server down. Otherwise %s",
-																		  tk_propose_installation(watched)) :
-							tk_propose_installation(watched));
+							tk_bool_at(answer, 0, IS_REPLACED) ? TK_BECAUSE(OBJECTS_REPLACED) :
+							TK_BECAUSE(OBJECTS_MISSING));
 	else if (!watched->attached)
 		tk_show_relay_state(watched, "failed", "its subscription has no tables, as after pg_upgrade or an interrupted "
-							"resync", tk_propose_attaching(watched));
+							"resync",
+							watched->confirms_kafka ? TK_BECAUSE(RESYNC_UNFINISHED) : TK_BECAUSE(SUBSCRIPTION_EMPTY));
 	else if (!tk_bool_at(answer, 0, HAS_PUBLICATIONS))
 		tk_show_relay_state(watched, "failed", "its publications at the source were dropped or altered",
-							tk_propose_installation(watched));
+							TK_BECAUSE(OBJECTS_MISSING));
+	else if (watched->awaits_heirs && held_slot.reason[0] != '\0')
+		tk_show_relay_state(watched, "starting", held_slot.reason, TK_STORED(&held_slot));
 	else if (watched->awaits_heirs)
-		tk_show_relay_state(watched, "starting", held_slot.reason[0] != '\0' ? held_slot.reason : NULL, held_slot.hint);
+		tk_show_relay_state(watched, "starting", NULL, TK_BECAUSE(RELAY_STARTING));
 	else if (!watched->enabled)
 		tk_show_relay_state(watched, "stopped", "its subscription is disabled, and the source keeps all WAL meanwhile",
-							psprintf("ALTER SUBSCRIPTION %s ENABLE.", watched->prefix));
+							TK_BECAUSE(SUBSCRIPTION_DISABLED));
 	else if (tk_text_at(answer, 0, AWAITED_STANDBY) != NULL && !tk_bool_at(answer, 0, IS_STANDBY_ACTIVE))
 		tk_show_relay_state(watched, "retrying",
 							psprintf("its slot waits for a standby of the source, and none uses the slot \"%s\"",
 									 tk_text_at(answer, 0, AWAITED_STANDBY)),
-							"Start that standby. If it is gone for good, remove its slot from "
-							"synchronized_standby_slots at the source, and reload.");
+							TK_BECAUSE(SOURCE_STANDBY_DOWN));
 	else if (state->error.sqlerrcode != 0 && lacks_replication)
-		tk_show_relay_state(watched, "retrying", lost_right.reason, lost_right.hint);
+		tk_show_relay_state(watched, "retrying", lost_right.reason, TK_BECAUSE(RIGHT_MISSING, lost_right.hint));
 	else if (state->error.sqlerrcode != 0)
 		tk_show_apply_error(watched, &state->error, tk_text_at(answer, 0, SLOT_USER), awaits_source);
 	else
@@ -255,15 +252,14 @@ show_break(TkTextRows answer, const TkRelayState *state)
 	return true;
 }
 
-static const char *
-propose_triggers(TkTextRows answer)
+static TkDiagnosis
+diagnose_triggers(TkTextRows answer)
 {
 	const char *disabled = tk_text_at(answer, 0, DISABLED_TRIGGER);
 
 	if (disabled != NULL)
-		return psprintf("At the source, run ALTER EVENT TRIGGER %s ENABLE ALWAYS.", disabled);
-	return tk_bool_at(answer, 0, ARE_TRIGGERS_OFF) ? "At the source, set event_triggers = on, and reload." :
-		watched->role != NULL ? tk_propose_script(watched, watched->role) : tk_propose_installation(watched);
+		return TK_BECAUSE(TRIGGER_DISABLED, psprintf("run ALTER EVENT TRIGGER %s ENABLE ALWAYS", disabled));
+	return tk_bool_at(answer, 0, ARE_TRIGGERS_OFF) ? TK_BECAUSE(TRIGGERS_OFF) : tk_diagnose_missing_objects(watched);
 }
 
 /* Shows the weightiest of the things that delay or endanger a stream. */
@@ -278,46 +274,44 @@ show_hindrance(TkTextRows answer, const TkRelayState *state)
 
 	if (receipt == 0 && TimestampDifferenceExceeds(state->applied_at, now, MISSING_MS))
 		tk_show_relay_state(watched, "starting", "its subscription has no apply worker yet",
-							"If this lasts, raise max_logical_replication_workers and max_worker_processes, "
-							"and restart.");
+							TK_BECAUSE(NO_APPLY_WORKER));
 	else if (!has_triggers)
 		tk_show_relay_state(watched, "incomplete", "an event trigger at the source is disabled or missing, "
-							"so migrations arrive late", propose_triggers(answer));
+							"so migrations arrive late", diagnose_triggers(answer));
 	else if (lost_right.reason[0] != '\0')
-		tk_show_relay_state(watched, "incomplete", lost_right.reason, lost_right.hint);
+		tk_show_relay_state(watched, "incomplete", lost_right.reason, TK_BECAUSE(RIGHT_MISSING, lost_right.hint));
 	else if (tk_bool_at(answer, 0, MAY_BE_SYNC))
 		tk_show_relay_state(watched, "running", "commits at the source can wait for the relay, "
 							"because its synchronous_standby_names has *",
-							"At the source, name the standbys in synchronous_standby_names.");
+							TK_BECAUSE(SOURCE_MAY_WAIT));
 	else if (awaited[0] != '\0')
 		tk_show_relay_state(watched, "copying", psprintf("it waits for %s at the source", awaited),
-							"The relay goes on when that transaction has ended.");
+							TK_BECAUSE(SOURCE_TRANSACTION));
 	else if (tk_text_at(answer, 0, AWAITED_STANDBY) != NULL)
 		tk_show_relay_state(watched, "running",
 							psprintf("its slot waits for a standby of the source, which lags with the slot \"%s\"",
 									 tk_text_at(answer, 0, AWAITED_STANDBY)),
-							"The relay gets each change when that standby has it.");
+							TK_BECAUSE(SOURCE_STANDBY_LAGS));
 	else if (awaits_source && TimestampDifferenceExceeds(receipt, now, BUSY_MS + TK_HEARTBEAT_MS))
 		tk_show_relay_state(watched, "running", "its source sends nothing, as while it decodes a large migration",
-							"The relay goes on by itself. Don't restart it, because the source would decode that "
-							"transaction again.");
+							TK_BECAUSE(SOURCE_SILENT));
 	else if (receipt != 0 && TimestampDifferenceExceeds(state->changing_since != 0 ? state->changing_since : receipt,
 														now, BUSY_MS + TK_HEARTBEAT_MS))
 		tk_show_relay_state(watched, "running", state->changing_since != 0 ?
 							psprintf("its apply worker is busy with changes of table %s", state->changed_table) :
 							"its apply worker is busy, as with the migration of a large table",
-							"The relay goes on by itself. Its pg_stat_activity shows whether the worker waits for a "
-							"lock.");
+							TK_BECAUSE(APPLY_BUSY));
 	else if (held_slot.reason[0] != '\0')
-		tk_show_relay_state(watched, "running", held_slot.reason, held_slot.hint);
+		tk_show_relay_state(watched, "running", held_slot.reason, TK_STORED(&held_slot));
 	else if (state->awaits_standbys_us != 0 && tk_now_us() - state->awaits_standbys_us > STANDBYS_LATE_US)
 		tk_show_relay_state(watched, "running", "the source keeps its WAL until the relay's standbys have the changes",
-							"The view kafka.pipelines says which standbys are awaited.");
+							TK_BECAUSE(STANDBYS_HOLD_WAL));
 	else if (failed_update[0] != '\0')
 		tk_show_relay_state(watched, NULL, psprintf("it can't update its objects at the source: %s", failed_update),
-							tk_propose_update(watched));
+							TK_BECAUSE(SOURCE_UPDATE_FAILS, tk_propose_update(watched)));
 	else
-		tk_show_relay_state(watched, NULL, faulty_release, hint);
+		tk_show_relay_state(watched, NULL, faulty_release,
+							faulty_release != NULL ? TK_BECAUSE(RELEASE_FAULTY, hint) : TK_NO_CAUSE);
 }
 
 static void

@@ -9,6 +9,7 @@
 
 #include "relay/connection.h"
 #include "relay/definition.h"
+#include "server/causes.h"
 
 /* The supervisor's connection for short statements, from tk_begin_watch() until its memory context ends */
 extern TkSource *tk_control;
@@ -45,6 +46,6 @@ extern const char *tk_propose_read_right(const char *source_oid);
 extern void tk_show_failed_update(const char *cause);
 
 /* Says in the state why the slot doesn't move, or (NULL) no longer. */
-extern void tk_show_held_slot(const char *reason, const char *hint);
+extern void tk_show_held_slot(const char *reason, TkDiagnosis diagnosis);
 
 #endif							/* TK_RELAY_WATCH_H */

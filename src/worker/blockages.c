@@ -22,7 +22,6 @@
 #define LASTING_POLLS 3
 #define LASTING_MS TK_PAUSE(25000)
 
-/* The exporters' queries in doc/ look for these words, because a released view can't get a column. */
 #define BLOCKED "consumers may be blocked, because "
 #define KAFKA_IS_SILENT BLOCKED "Kafka doesn't answer"
 
@@ -133,47 +132,47 @@ find_blocked_partition(void)
 	return NULL;
 }
 
-static void
-describe_transaction(const HeldPartition *blocked, TkBlockage *text)
+static TkExplanation
+explain_transaction(const HeldPartition *blocked)
 {
 	const char *servers = tk_conf_value(tk_pipeline->conf, "bootstrap.servers");
+	char		reason[TK_REASON_MAX];
+	char		command[TK_HINT_MAX];
 
-	snprintf(text->reason, sizeof(text->reason),
+	snprintf(reason, sizeof(reason),
 			 BLOCKED "another producer's transaction stays open at offset " INT64_FORMAT
 			 " of topic \"%s\", partition %d", blocked->offset, blocked->topic, blocked->partition);
-	snprintf(text->hint, sizeof(text->hint),
-			 "Let that producer end its transaction. If it is gone, see \"Consumers receive nothing\" in the runbook. "
-			 "This shows it: kafka-transactions.sh --bootstrap-server %s describe-producers --topic %s --partition %d",
+	snprintf(command, sizeof(command),
+			 "kafka-transactions.sh --bootstrap-server %s describe-producers --topic %s --partition %d",
 			 servers != NULL ? servers : "<broker>", blocked->topic, blocked->partition);
+	return tk_explain(tk_pipeline->name, reason, TK_BECAUSE(BLOCKED_BY_PRODUCER, command));
 }
 
-static void
-describe_outage(const Outage *outage, const char *reason, const char *remedy, TkBlockage *text)
+static TkExplanation
+explain_outage(const Outage *outage, const char *beginning, TkDiagnosis diagnosis)
 {
-	strlcpy(text->reason, reason, sizeof(text->reason));
-	strlcat(text->reason, outage->failure, sizeof(text->reason));
-	strlcpy(text->hint, remedy, sizeof(text->hint));
+	char		reason[TK_REASON_MAX];
+
+	strlcpy(reason, beginning, sizeof(reason));
+	strlcat(reason, outage->failure, sizeof(reason));
+	return tk_explain(tk_pipeline->name, reason, diagnosis);
 }
 
 /* Of several faults the reason names the one that blocks the most. */
 static void
 publish_blockage(void)
 {
-	TkBlockage *shown = &tk_pipeline->entry->blockage;
+	TkExplanation *shown = &tk_pipeline->entry->blockage;
 	const HeldPartition *blocked = find_blocked_partition();
-	TkBlockage	text = {"", ""};
+	TkExplanation text = {0};
 
 	if (kafka_outage.streak.lasts)
-		describe_outage(&kafka_outage, KAFKA_IS_SILENT ": ",
-						"Bring back the brokers, or the network to them. The server keeps all changes meanwhile.",
-						&text);
+		text = explain_outage(&kafka_outage, KAFKA_IS_SILENT ": ", TK_BECAUSE(BLOCKED_BY_KAFKA));
 	else if (registry_outage.streak.lasts)
-		describe_outage(&registry_outage, BLOCKED "the schema registry fails: ",
-						"Bring back the schema registry. Until then consumers can read only records whose schemas "
-						"they have already.", &text);
+		text = explain_outage(&registry_outage, BLOCKED "the schema registry fails: ", TK_BECAUSE(BLOCKED_BY_REGISTRY));
 	else if (blocked != NULL)
-		describe_transaction(blocked, &text);
-	if (text.reason[0] != '\0' && shown->reason[0] == '\0')
+		text = explain_transaction(blocked);
+	if (text.cause != TK_BECAUSE_NOTHING && shown->cause == TK_BECAUSE_NOTHING)
 		ereport(LOG,
 				(errmsg("pipeline \"%s\" runs, but %s", tk_pipeline->name, text.reason),
 				 errhint("%s", text.hint)));

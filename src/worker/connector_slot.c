@@ -45,8 +45,7 @@ tk_copy_connector_slot(void)
 	const char *problem = try_copy();
 
 	if (problem != NULL)
-		tk_stop_sticky(TK_STATE_FAILED,
-					   "It has sent nothing. Stop the connector, and create the pipeline anew with its latest offset.",
+		tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(TAKEOVER_FAILED),
 					   "it can't begin at " TK_LSN ", because replication slot \"%s\" %s",
 					   LSN_FORMAT_ARGS(takeover->sent.lsn), takeover->slot, problem);
 	return takeover->sent.lsn;
@@ -79,8 +78,7 @@ tk_wait_for_offset(void)
 
 	if (takeover == NULL || !XLogRecPtrIsInvalid(takeover->sent.lsn))
 		return false;
-	tk_show_wait("waits for the connector's offset, and sends nothing",
-				 "Stop the connector, and SELECT kafka.alter_pipeline('{\"start_offset\": <its offsets>}').");
+	tk_show_wait("waits for the connector's offset, and sends nothing", TK_BECAUSE(AWAITS_OFFSET));
 	tk_show_running();
 	while (!tk_stop_wanted())
 	{

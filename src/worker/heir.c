@@ -79,6 +79,7 @@ begin_or_await_user(const XLogRecPtr *sent)
 	};
 	Datum		values[] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), LSNGetDatum(sent != NULL ? *sent : 0)};
 	const TkRow *row;
+	TkDiagnosis diagnosis = TK_NO_CAUSE;
 
 	tk_catalog_begin();
 	row = tk_fetch_row(&check, values, sent != NULL ? "  " : " n");
@@ -87,7 +88,9 @@ begin_or_await_user(const XLogRecPtr *sent)
 	ereport(tk_choose_wait_level(tk_pipeline->name),
 			(errmsg("pipeline \"%s\" %s", tk_pipeline->name, tk_get_text(row, "reason")),
 			 errhint("%s", tk_get_text(row, "hint"))));
-	tk_show_wait(tk_to_utf8(tk_get_text(row, "reason")), tk_get_text(row, "hint"));
+	diagnosis.cause = tk_find_cause(tk_get_text(row, "cause"));
+	diagnosis.advice = tk_get_text(row, "hint");
+	tk_show_wait(tk_to_utf8(tk_get_text(row, "reason")), diagnosis);
 	(void) tk_catalog_commit();
 	tk_end_heir_watch();
 	tk_show_running();
@@ -230,14 +233,14 @@ tk_await_inheritance(void)
 			if (stands_still)
 				break;
 			tk_show_wait("makes sure that the lost relay no longer runs it",
-						 "It goes on by itself when the source's position in Kafka has stood still for ten seconds.");
+						 TK_BECAUSE(PROBING, "when the source's position in Kafka has stood still for ten seconds"));
 			watch = watch_lost_pipeline(&progress);
 			if (watch.has_source || (watch.moves > 1 && watch.first_answer_s == 0))
 				note_running_relay(watch.server != NULL ? watch.server : "");
 			stands_still = watch.moves == 0 && !watch.has_source;
 		}
 	}
-	tk_show_wait(NULL, NULL);
+	tk_show_wait(NULL, TK_NO_CAUSE);
 	tk_end_heir_watch();
 	make_adoption_final();
 }

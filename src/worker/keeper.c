@@ -50,8 +50,6 @@
 /* Replay may wait for a lock of ours while we wait for one of its locks.  Then we give way after this time. */
 #define KEEPER_LOCK_TIMEOUT "1s"
 
-#define SAFE_HINT "A failover is safe when the state is standby."
-
 /* What the replicated tables say */
 static struct
 {
@@ -146,19 +144,19 @@ look_at_tables(void)
 }
 
 static void
-show(TkPipelineStateKind state, const char *reason, const char *hint)
+show(TkPipelineStateKind state, const char *reason, TkDiagnosis diagnosis)
 {
 	TkPipelineEntry *entry = tk_pipeline->entry;
 
-	if (entry->state != state || strcmp(entry->reason, reason) != 0 || strcmp(entry->hint, hint) != 0)
-		tk_set_state(entry, state, reason, hint);
+	if (entry->state != state || entry->why.cause != diagnosis.cause || strcmp(entry->why.reason, reason) != 0)
+		tk_set_state(entry, state, reason, diagnosis);
 }
 
 static void
 create_slot(const char *name)
 {
 	show(TK_STATE_STARTING, "creates its replication slot on this standby, which waits for transactions on the primary",
-		 SAFE_HINT);
+		 TK_BECAUSE(STANDBY_STARTING));
 	if (tk_slot_begin(name, is_keeper))
 		ereport(LOG,
 				(errmsg("pipeline \"%s\" has a replication slot on this standby at " TK_LSN,
@@ -180,7 +178,7 @@ take_slot(void)
 	{
 		case TK_SLOT_GOOD:
 			tk_slot_acquire(name);
-			show(TK_STATE_STARTING, "reads the WAL from its replication slot on", SAFE_HINT);
+			show(TK_STATE_STARTING, "reads the WAL from its replication slot on", TK_BECAUSE(STANDBY_STARTING));
 			break;
 		case TK_SLOT_FOREIGN:
 			ereport(ERROR,
@@ -210,7 +208,7 @@ move_slot(void)
 		if (primary.safe < tk_slot_confirmed())
 		{
 			show(TK_STATE_STARTING, "its replication slot on this standby waits until Kafka has what committed before it",
-				 SAFE_HINT);
+				 TK_BECAUSE(STANDBY_STARTING));
 			return;
 		}
 		tk_slot_persist();
@@ -231,13 +229,14 @@ move_slot(void)
 	if (entry->failures != 0)
 		TK_SET_FIELD(entry->failures, 0);
 	if (primary.other_host[0] != '\0')
-		show(TK_STATE_OFF, primary.other_host, "If this standby is for a failover, add it to the option on the primary.");
+		show(TK_STATE_OFF, primary.other_host, TK_BECAUSE(STANDBY_OFF, "add it to the option on the primary"));
 	else if (tk_mode != TK_MODE_SEND)
-		show(TK_STATE_OFF, TK_MODE_OFF_REASON, "If this standby is for a failover, set it to send.");
+		show(TK_STATE_OFF, TK_MODE_OFF_REASON, TK_BECAUSE(STANDBY_OFF, "set it to send"));
 	else
 		show(TK_STATE_STANDBY, "keeps its replication slot for a failover",
-			 hot_standby_feedback ? "" :
-			 "Set hot_standby_feedback = on. Otherwise the primary may remove catalog rows that the slot needs.");
+			 hot_standby_feedback ? TK_BECAUSE(STANDBY) :
+			 TK_BECAUSE(STANDBY_MISCONFIGURED, "Set hot_standby_feedback = on. "
+						"Otherwise the primary may remove catalog rows that the slot needs."));
 }
 
 /* Until the promotion, or until the process shall end */
@@ -256,7 +255,8 @@ keep(void)
 			seen = replayed;
 		if (wal_level < TK_LEAST_WAL_LEVEL)
 			show(TK_STATE_RETRYING, "this standby can't keep its replication slot, because its wal_level is too low",
-				 "Set wal_level = " TK_LEAST_WAL_LEVEL_NAME " on the standby too, and restart it.");
+				 TK_BECAUSE(STANDBY_MISCONFIGURED,
+							"Set wal_level = " TK_LEAST_WAL_LEVEL_NAME " on the standby too, and restart it."));
 		else if (primary.has_slot && !tk_slot_is_acquired())
 			take_slot();
 		if (tk_slot_is_acquired())
@@ -278,7 +278,7 @@ tk_keep_slot(void)
 	if (tk_slot_is_acquired() && tk_slot_is_provisional())
 		tk_slot_release();
 	tk_pin_setting("lock_timeout", "0");
-	show(TK_STATE_STARTING, "", "");
+	show(TK_STATE_STARTING, "", TK_NO_CAUSE);
 	ereport(LOG,
 			(errmsg("pipeline \"%s\" goes on here after the promotion", NameStr(tk_pipeline->entry->name))));
 	return true;

@@ -41,8 +41,6 @@
 #define HOLD_RECORDS 50000
 #define POLL_RECORDS 1024
 
-#define RECREATE_HINT "CALL kafka.drop_pipeline(), and create the pipeline again."
-
 static TkPipeline pipeline;
 const TkPipeline *const tk_pipeline = &pipeline;
 
@@ -74,7 +72,7 @@ check_publications(TkDefinition *d)
 		char	   *name = get_publication_name(d->publication_oid, true);
 
 		if (name == NULL)
-			tk_stop_sticky(TK_STATE_FAILED, RECREATE_HINT,
+			tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(OBJECT_DROPPED),
 						   "publication \"%s\" was dropped", tk_to_utf8(d->publication));
 		d->publication = name;	/* it may have been renamed */
 		return;
@@ -84,7 +82,7 @@ check_publications(TkDefinition *d)
 		char	   *name = tk_owned_publication(d->pipeline_id, i);
 
 		if (!OidIsValid(tk_find_owned_publication(d->pipeline_id, i)))
-			tk_stop_sticky(TK_STATE_FAILED, RECREATE_HINT,
+			tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(OBJECT_DROPPED),
 						   "its publication \"%s\" was dropped", name);
 	}
 }
@@ -249,10 +247,11 @@ require_mask_key(const TkDefinition *d)
 		hashes |= !((const TkTableEntry *) lfirst(lc))->removed && has_hash(lfirst(lc));
 	if (hashes)
 		tk_stop_sticky(TK_STATE_FAILED,
-					   psprintf("ALTER USER MAPPING FOR %s SERVER %s OPTIONS (ADD mask_key '<the former secret>'), "
-								"or CREATE USER MAPPING if there is none; then CALL kafka.resume().",
-								tk_to_utf8(quote_identifier(GetUserNameFromId(d->owner, false))),
-								tk_to_utf8(quote_identifier(d->server_name))),
+					   TK_BECAUSE(MASK_KEY_MISSING,
+								  psprintf("ALTER USER MAPPING FOR %s SERVER %s "
+										   "OPTIONS (ADD mask_key '<the former secret>')",
+										   tk_to_utf8(quote_identifier(GetUserNameFromId(d->owner, false))),
+										   tk_to_utf8(quote_identifier(d->server_name)))),
 					   "masked columns can't be hashed, because the user mapping of the pipeline's owner for server \"%s\" has no option mask_key",
 					   tk_to_utf8(d->server_name));
 }
@@ -307,7 +306,7 @@ tk_pipeline_load_for_reading(void)
 	load_relayed(d, &state);
 	pipeline.conf = tk_server_conf(d);
 	if (pipeline.conf == NULL)
-		tk_stop_sticky(TK_STATE_FAILED, RECREATE_HINT,
+		tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(OBJECT_DROPPED),
 					   "server \"%s\" was dropped", tk_to_utf8(d->server_name));
 	check_publications(d);
 	return true;

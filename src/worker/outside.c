@@ -353,10 +353,7 @@ tk_read_wal(uint64_t limit)
 			tk_reject_message(InvalidTransactionId);
 			break;
 		case TK_WAL_NO_SNAPSHOT:
-			tk_stop_sticky(TK_STATE_SLOT_LOST,
-						   psprintf("Transactions may be missing in Kafka. To go on without them, "
-									"SELECT pg_drop_replication_slot('%s') and CALL kafka.accept_position(); "
-									"then CALL kafka.repair() fixes the topics.", tk_pipeline->slot_name),
+			tk_stop_sticky(TK_STATE_SLOT_LOST, TK_BECAUSE(SLOT_UNREADABLE, tk_pipeline->slot_name),
 						   "its replication slot can't decode all transactions from its position on: it was copied without its snapshot");
 	}
 	return true;
@@ -713,13 +710,8 @@ stop_without_catalog(XLogRecPtr readable)
 	static const char lost[] = "the old primary had lost its replication slot, and VACUUM has removed rows of the catalogs that are needed to decode";
 
 	if (readable == TK_WAL_UNREADABLE)
-		tk_stop_sticky(TK_STATE_SLOT_LOST,
-					   "Commit the transactions in pg_prepared_xacts, or roll them back. Then CALL kafka.resume().",
-					   "%s a prepared transaction", lost);
-	tk_stop_sticky(TK_STATE_SLOT_LOST,
-				   psprintf("CALL kafka.accept_position('%s', '" TK_LSN "') goes on without them; "
-							"then CALL kafka.repair() fixes the topics.",
-							NameStr(tk_pipeline->entry->name), LSN_FORMAT_ARGS(readable)),
+		tk_stop_sticky(TK_STATE_SLOT_LOST, TK_BECAUSE(PREPARED_UNREADABLE), "%s a prepared transaction", lost);
+	tk_stop_sticky(TK_STATE_SLOT_LOST, TK_BECAUSE(CATALOG_VACUUMED,.position = readable),
 				   "%s transactions that committed before " TK_LSN, lost, LSN_FORMAT_ARGS(readable));
 }
 

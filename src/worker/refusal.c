@@ -34,11 +34,7 @@
 #include "protocol/outside.h"
 #include "protocol/patience.h"
 #include "server/runtime/entries.h"
-#include "server/runtime/state_hints.h"
 #include "worker/trouble.h"
-
-#define OUTLIVED_HINT "Raise transaction_timeout, at most to the broker's transaction.max.timeout.ms: " \
-	"SELECT kafka.alter_pipeline('{\"transaction_timeout\": \"<time>\"}'). Then CALL kafka.resume()."
 
 /* Is an ACL of a topic missing, and not one that all records need? */
 static bool
@@ -142,8 +138,8 @@ check_outlived(const TkKafkaError *error)
 					  tk_pipeline->transaction_timeout, error->message);
 	commit_lsn = find_long_transaction(checkpoint);
 	if (!XLogRecPtrIsInvalid(commit_lsn))
-		tk_stop_at_transaction(commit_lsn, OUTLIVED_HINT, reason);
-	tk_stop_sticky(TK_STATE_FAILED, OUTLIVED_HINT, "%s", reason);
+		tk_stop_at_transaction(commit_lsn, TK_BECAUSE(TRANSACTION_TIMEOUT), reason);
+	tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(TRANSACTION_TIMEOUT), "%s", reason);
 }
 
 void
@@ -158,13 +154,11 @@ tk_kafka_failed(const char *doing, const TkKafkaError *error)
 				(errcode(ERRCODE_FDW_ERROR),
 				 errmsg("pipeline \"%s\": Kafka has refused a record while %s: %s", NameStr(tk_pipeline->entry->name), doing,
 						error->message),
-				 errhint("The next start finds out which one.")));
+				 tk_errcause(tk_pipeline->name, TK_BECAUSE(BATCH_REFUSED))));
 	switch (error->cause)
 	{
 		case TK_CAUSE_TOPIC_DELETED:
-			tk_stop_sticky(TK_STATE_FAILED,
-						   "CALL kafka.resume(). It creates the topic again, or says what to do if it can't.",
-						   "%s", error->message);
+			tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(TOPIC_DELETED), "%s", error->message);
 		case TK_CAUSE_TOPIC_REMADE:
 
 			/* This is no failure: the next start uses the partitions that the new topic has. */
@@ -183,17 +177,15 @@ tk_kafka_failed(const char *doing, const TkKafkaError *error)
 			tk_stats_withdrawn();
 			tk_restart("a transactional id has expired while it was not used");
 		case TK_CAUSE_AUTHORIZATION:
-			tk_stop_sticky(TK_STATE_FAILED, TK_GRANT_HINT, "not authorized while %s: %s", doing, message);
+			tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(ACL_MISSING), "not authorized while %s: %s", doing, message);
 		case TK_CAUSE_NO_TOPIC:
-			tk_stop_sticky(TK_STATE_FAILED, "Create it, then CALL kafka.resume().",
+			tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(TOPIC_MISSING),
 						   "topic or partition missing while %s: %s", doing, message);
 		case TK_CAUSE_OVERSIZE:
-			tk_stop_sticky(TK_STATE_FAILED,
-						   "Raise the limit that is named: an option of the server, or the topic's max.message.bytes. Then CALL kafka.resume().",
+			tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(REQUEST_TOO_LARGE),
 						   "record too large while %s: %s", doing, message);
 		case TK_CAUSE_CONFIGURATION:
-			tk_stop_sticky(TK_STATE_FAILED,
-						   "Correct the options of the pipeline, of its server or of its owner's user mapping, then CALL kafka.resume().",
+			tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(SERVER_REFUSED),
 						   "refused configuration while %s: %s", doing, message);
 		case TK_CAUSE_OUT_OF_MEMORY:
 			ereport(ERROR,
@@ -214,12 +206,7 @@ tk_kafka_failed(const char *doing, const TkKafkaError *error)
 			(errcode(error->cause == TK_CAUSE_UNREACHABLE ? ERRCODE_CONNECTION_FAILURE : ERRCODE_FDW_ERROR),
 			 errmsg("pipeline \"%s\": Kafka failed while %s: %s", NameStr(tk_pipeline->entry->name), doing,
 					message),
-			 error->status != TK_KAFKA_FENCED ?
-			 errhint("The pipeline tries again by itself. Meanwhile %s. "
-					 "To find the cause, SELECT * FROM kafka.check().", tk_describe_retention()) :
-			 errhint("If this happens again and again, another server uses the same transactional ids. "
-					 "Is one a copy of the other? Then "
-					 "SELECT kafka.alter_pipeline('{\"transactional_id_prefix\": \"<a new prefix>\"}') "
-					 "gives this pipeline its own.")));
+			 tk_errcause(tk_pipeline->name,
+						 error->status == TK_KAFKA_FENCED ? TK_BECAUSE(EPOCH_REFUSED) : tk_diagnose_kafka_error())));
 	pg_unreachable();
 }

@@ -19,7 +19,6 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/rows.h"
 #include "server/relayed/handover.h"
-#include "server/runtime/state_hints.h"
 #include "worker/relayed.h"
 
 /* The least time between two checkpoints without records.  It is less than the time between two heartbeats. */
@@ -84,7 +83,7 @@ tk_await_notes(void)
 		   (relayed->inherits || ((relayed->confirms || state == TK_NOTES_UNKNOWN) && tk_ms_until(give_up) > 0)))
 		tk_pause_for_relay(POLL_MS);
 	if (state == TK_NOTES_OF_SUCCESSOR)
-		tk_stop_sticky(TK_STATE_FENCED, TK_ADOPTION_HINT, "another relay has adopted the slot at the source");
+		tk_stop_sticky(TK_STATE_FENCED, TK_BECAUSE(NEEDS_ADOPTION), "another relay has adopted the slot at the source");
 }
 
 /*

@@ -28,6 +28,8 @@
 #include "worker/standbys.h"
 #include "worker/trouble.h"
 
+#define CORRECT_SETTING "It goes on by itself once they have it. If they are gone, correct that setting, and reload."
+
 /* The log names standbys of synchronized_standby_slots that are waited for after so long, and so often. */
 #define STANDBYS_LATE_US INT64CONST(1000000)
 #define STANDBYS_TOLD_US INT64CONST(60000000)
@@ -99,23 +101,22 @@ show_wait(StandbyRule rule)
 	switch (rule)
 	{
 		case RULE_NONE:
-			tk_show_wait(NULL, NULL);
+			tk_show_wait(NULL, TK_NO_CAUSE);
 			break;
 		case RULE_SYNCHRONOUS:
 			tk_show_wait("waits until the standbys of synchronous_standby_names have the newest WAL",
-						 "It goes on by itself once they have it. If they are gone, correct that setting, and reload.");
+						 TK_BECAUSE(AWAITS_STANDBYS, CORRECT_SETTING));
 			break;
 		case RULE_CONFIRMS:
 			(void) find_confirmed(n, &connected);
 			snprintf(reason, sizeof(reason),
 					 "waits until %d standbys have the newest WAL (option standby_confirms); %d are connected",
 					 n, connected);
-			tk_show_wait(reason, "It goes on by itself once they have it. If they are gone, "
-						 "SELECT kafka.alter_pipeline('{\"standby_confirms\": 0}') sends all without them.");
+			tk_show_wait(reason, TK_BECAUSE(AWAITS_STANDBY_CONFIRMS));
 			break;
 		case RULE_SLOTS:
 			tk_show_wait("waits until the standbys of synchronized_standby_slots have the newest WAL",
-						 "It goes on by itself once they have it. If they are gone, correct that setting, and reload.");
+						 TK_BECAUSE(AWAITS_STANDBYS, CORRECT_SETTING));
 			break;
 	}
 }

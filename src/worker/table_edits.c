@@ -144,13 +144,14 @@ await_session(TransactionId xid)
 		{
 			tk_set_state(entry, TK_STATE_RUNNING,
 						 "waits for the session that has changed its definition, which waits for a standby",
-						 "The session goes on when the standby answers (synchronous_standby_names), or if it is cancelled.");
+						 TK_BECAUSE(AWAITS_STANDBYS, "The session goes on when the standby answers "
+									"(synchronous_standby_names), or if it is cancelled."));
 			is_shown = true;
 		}
 		tk_sleep_briefly(SESSION_POLL_MS);
 	}
 	if (is_shown)
-		tk_set_state(entry, TK_STATE_RUNNING, NULL, NULL);
+		tk_set_state(entry, TK_STATE_RUNNING, NULL, TK_NO_CAUSE);
 }
 
 void

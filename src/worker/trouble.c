@@ -11,6 +11,7 @@
 #include <stdarg.h>
 
 #include "miscadmin.h"
+#include "utils/builtins.h"
 
 #include "protocol/append.h"
 #include "protocol/outside.h"
@@ -19,7 +20,6 @@
 #include "server/runtime/entries.h"
 #include "server/runtime/process.h"
 #include "server/runtime/slot.h"
-#include "server/runtime/state_hints.h"
 #include "worker/topic_ids.h"
 #include "worker/trouble.h"
 
@@ -28,37 +28,27 @@
 
 static TkPipelineStateKind sticky_state = TK_STATE_STOPPED;
 static char sticky_reason[TK_REASON_MAX];
-static char sticky_hint[TK_HINT_MAX];
+static char sticky_advice[TK_HINT_MAX];
+static TkDiagnosis sticky_diagnosis;
 
 bool		tk_stopping = false;
 bool		tk_restart_logged = false;
 static bool running = false;	/* the start is over */
 static bool outage = false;		/* the state says that Kafka doesn't answer */
-static char wait_reason[TK_REASON_MAX];
-static char wait_hint[TK_HINT_MAX];
-
-const char *
-tk_complete_own_hint(const char *hint)
-{
-	const char *name = NameStr(tk_pipeline->entry->name);
-
-	if (tk_pipeline->definition != NULL)
-		hint = tk_add_server_to_hint(hint, name, tk_pipeline->definition->server_name);
-	return tk_complete_hint(hint, name);
-}
+static TkExplanation awaited;
 
 /* A position needs the catalog, so a hint that lacks one is logged when the state is stored. */
 pg_noreturn static void
 raise_sticky(TkPipelineStateKind state)
 {
-	const char *hint = tk_complete_own_hint(sticky_hint);
+	const char *name = NameStr(tk_pipeline->entry->name);
 
 	sticky_state = state;
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("pipeline \"%s\" stops as %s: %s", NameStr(tk_pipeline->entry->name), tk_state_name(state),
-					sticky_reason),
-			 hint[0] != '\0' && !tk_hint_lacks_position(hint) ? errhint("%s", hint) : 0));
+			 errmsg("pipeline \"%s\" stops as %s: %s", name, tk_state_name(state), sticky_reason),
+			 tk_is_gap(sticky_diagnosis.cause) && sticky_diagnosis.position == 0 ? 0 :
+			 tk_errcause(name, sticky_diagnosis)));
 	pg_unreachable();
 }
 
@@ -78,35 +68,43 @@ note_reason(const char *format, va_list args)
  * loss of the pipeline's slot it skips what the source's slot still has.  An adoption does neither.  But if Kafka has
  * lost records, an adoption has no position to go on from.
  */
-static const char *
-fit_hint_to_relay(TkPipelineStateKind state, const char *hint)
+static TkDiagnosis
+fit_to_relay(TkPipelineStateKind state, TkDiagnosis diagnosis)
 {
 	const TkRelayed *relayed = tk_pipeline->relayed;
 
-	if (relayed == NULL || strstr(hint, "kafka.accept_position(") == NULL)
-		return hint;
+	if (relayed == NULL || !tk_is_gap(diagnosis.cause))
+		return diagnosis;
 	if (relayed->confirms && (relayed->is_outrun || state == TK_STATE_FENCED || state == TK_STATE_SLOT_LOST))
-		return TK_ADOPTION_HINT;
-	return relayed->is_outrun ? psprintf("If a new relay has replaced this one, shut this server down. %s", hint) : hint;
+		return TK_BECAUSE(NEEDS_ADOPTION);
+	if (relayed->is_outrun)
+		diagnosis.advice = "If a new relay has replaced this one, shut this server down.";
+	return diagnosis;
 }
 
+/* The advice is copied, because the error may free its memory. */
 void
-tk_stop_sticky(TkPipelineStateKind state, const char *hint, const char *reason,...)
+tk_stop_sticky(TkPipelineStateKind state, TkDiagnosis diagnosis, const char *reason,...)
 {
 	va_list		args;
 
 	va_start(args, reason);
 	note_reason(reason, args);
 	va_end(args);
-	tk_show_utf8(sticky_hint, sizeof(sticky_hint), hint ? fit_hint_to_relay(state, hint) : "");
+	sticky_diagnosis = fit_to_relay(state, diagnosis);
+	if (sticky_diagnosis.advice != NULL)
+	{
+		tk_show_utf8(sticky_advice, sizeof(sticky_advice), sticky_diagnosis.advice);
+		sticky_diagnosis.advice = sticky_advice;
+	}
 	raise_sticky(state);
 }
 
 TkPipelineStateKind
-tk_sticky_asked(const char **reason, const char **hint)
+tk_sticky_asked(const char **reason, TkDiagnosis *diagnosis)
 {
 	*reason = sticky_reason;
-	*hint = sticky_hint;
+	*diagnosis = sticky_diagnosis;
 	return sticky_state;
 }
 
@@ -146,7 +144,8 @@ static void
 show_state(void)
 {
 	if (!outage)
-		tk_set_state(tk_pipeline->entry, running ? TK_STATE_RUNNING : TK_STATE_STARTING, wait_reason, wait_hint);
+		tk_set_state(tk_pipeline->entry, running ? TK_STATE_RUNNING : TK_STATE_STARTING, awaited.reason,
+					 TK_STORED(&awaited));
 }
 
 void
@@ -157,10 +156,9 @@ tk_show_running(void)
 }
 
 void
-tk_show_wait(const char *reason, const char *hint)
+tk_show_wait(const char *reason, TkDiagnosis diagnosis)
 {
-	strlcpy(wait_reason, reason != NULL ? reason : "", sizeof(wait_reason));
-	strlcpy(wait_hint, hint != NULL ? hint : "", sizeof(wait_hint));
+	awaited = tk_explain(NameStr(tk_pipeline->entry->name), reason, diagnosis);
 	show_state();
 }
 
@@ -190,6 +188,16 @@ tk_describe_retention(void)
 		"the server keeps the changes that wait to be sent, so pg_wal grows" : "no replication slot keeps its changes";
 }
 
+TkDiagnosis
+tk_diagnose_kafka_error(void)
+{
+	const TkDefinition *d = tk_pipeline->definition;
+
+	return TK_BECAUSE(KAFKA_ERROR, psprintf("Meanwhile %s. To find the cause, SELECT * FROM kafka.check(%s, %s).",
+											tk_describe_retention(), quote_literal_cstr(d->server_name),
+											quote_literal_cstr(d->name)));
+}
+
 const char *
 tk_strip_doing(const char *message, const char *doing)
 {
@@ -206,19 +214,18 @@ tk_outage_begins(const char *doing, const TkKafkaError *error)
 	const char *name = NameStr(tk_pipeline->entry->name);
 	const char *has = "has";
 	const char *what = "no answer from Kafka";
-	const char *hint = "The pipeline goes on by itself once Kafka answers.";
+	TkDiagnosis diagnosis = TK_BECAUSE(KAFKA_SILENT, tk_describe_retention());
 
 	if (error->cause == TK_CAUSE_THROTTLED)
 	{
 		has = "is";
 		what = "throttled by a quota of Kafka";
-		hint = "The pipeline goes on as fast as the quota allows. "
-			"To send faster, raise the quota of its user or client.id.";
+		diagnosis.cause = TK_BECAUSE_KAFKA_THROTTLES;
 	}
 	else if (tk_is_answer(error->code))
 	{
 		what = "an error from Kafka";
-		hint = "The pipeline goes on by itself once the cause is gone. To find the cause, SELECT * FROM kafka.check().";
+		diagnosis = tk_diagnose_kafka_error();
 	}
 	outage = true;
 	ereport(tk_tells_of_failures() ? WARNING : DEBUG1,
@@ -228,7 +235,7 @@ tk_outage_begins(const char *doing, const TkKafkaError *error)
 	tk_set_state(tk_pipeline->entry, TK_STATE_RETRYING,
 				 tk_mention_lost_slot(psprintf("%s while %s: %s", what, doing,
 											   tk_strip_doing(error->message, doing))),
-				 psprintf("%s Meanwhile %s.", tk_complete_own_hint(hint), tk_describe_retention()));
+				 diagnosis);
 }
 
 void
@@ -300,7 +307,8 @@ void
 tk_report_standby_wait(void)
 {
 	tk_set_state(tk_pipeline->entry, TK_STATE_STARTING, "waits until the standbys know of this start",
-				 "If they are gone, correct synchronous_standby_names, synchronized_standby_slots or the option standby_confirms.");
+				 TK_BECAUSE(AWAITS_STANDBYS, "If they are gone, correct synchronous_standby_names, "
+							"synchronized_standby_slots or the option standby_confirms."));
 }
 
 void
@@ -308,13 +316,13 @@ tk_report_probing(bool begins)
 {
 	if (!begins)
 	{
-		tk_show_wait(NULL, NULL);
+		tk_show_wait(NULL, TK_NO_CAUSE);
 		return;
 	}
 	ereport(LOG,
 			(errmsg("pipeline \"%s\" asks whether another server runs it", NameStr(tk_pipeline->entry->name)),
 			 errdetail("It can't prove that its last start was in this data directory, so this server may be a copy.")));
-	tk_show_wait("asks whether another server runs it", "It goes on by itself if none answers within ten seconds.");
+	tk_show_wait("asks whether another server runs it", TK_BECAUSE(PROBING, "if none answers within ten seconds"));
 }
 
 void

@@ -7,6 +7,7 @@
 
 #include "postgres.h"
 
+#include "server/causes.h"
 #include "server/pg_compat.h"
 #include "server/report.h"
 
@@ -23,13 +24,13 @@ extern bool tk_restart_logged;
 extern void tk_show_running(void);
 
 /* Shows what the worker waits for, or (NULL) that it waits no more.  An outage comes first. */
-extern void tk_show_wait(const char *reason, const char *hint);
+extern void tk_show_wait(const char *reason, TkDiagnosis diagnosis);
 
 /* Tells whether the start is over, and Kafka answers. */
 extern bool tk_is_sending(void);
 
-/* Gives the calls in a hint their arguments, all but the position of accept_position(). */
-extern const char *tk_complete_own_hint(const char *hint);
+/* For an error of Kafka after which the pipeline tries again */
+extern TkDiagnosis tk_diagnose_kafka_error(void);
 
 /* Adds to the reason of a failure that the slot is lost, if it is. */
 extern const char *tk_mention_lost_slot(const char *reason);
@@ -44,8 +45,8 @@ extern const char *tk_describe_retention(void);
  */
 extern bool tk_tells_of_failures(void);
 
-/* Returns the sticky state that the last error asked for, with both texts; STOPPED: it asked for none. */
-extern TkPipelineStateKind tk_sticky_asked(const char **reason, const char **hint);
+/* Returns the sticky state that the last error asked for, and why; STOPPED: it asked for none. */
+extern TkPipelineStateKind tk_sticky_asked(const char **reason, TkDiagnosis *diagnosis);
 
 /* Returns a message of Kafka's client without its beginning, if that only repeats what the caller was doing. */
 extern const char *tk_strip_doing(const char *message, const char *doing);

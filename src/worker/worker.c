@@ -46,7 +46,6 @@
 #include "server/runtime/process.h"
 #include "server/runtime/slot.h"
 #include "server/runtime/spill_files.h"
-#include "server/runtime/state_hints.h"
 #include "sql/api/skipped.h"
 #include "worker/churn.h"
 #include "worker/connector_slot.h"
@@ -104,27 +103,26 @@ leave_threads_behind(int code, Datum arg)
 }
 
 /* The end of what this server has sent leaves out nothing that can still be sent, and repeats none of that. */
-static const char *
-propose_position(const char *hint)
+static XLogRecPtr
+propose_position(void)
 {
 	const TkPipeline *p = tk_pipeline;
 	XLogRecPtr	position;
 
-	if (!tk_hint_lacks_position(hint))
-		return hint;
 	position = tk_committable_end(p->definition->pipeline_id);
 	position = Max(position, p->settled_lsn);
 	if (XLogRecPtrIsInvalid(position) && tk_slot_state(p->slot_name, &position) != TK_SLOT_GOOD)
 		position = tk_flush_position(NULL);
-	return tk_add_position_to_hint(hint, p->definition->name, position);
+	return position;
 }
 
 /*
  * Stores a sticky state in a transaction of its own, because the state must survive a restart of the server.
- * change: describes the change that kafka.skip() would leave out; NULL: there is none.  Returns the stored hint.
+ * change: describes the change that kafka.skip() would leave out; NULL: there is none.  A gap gets its position.
  */
-static const char *
-store_sticky(TkPipelineStateKind state, const char *reason, const char *hint, const char *change, const TkChangeId *id)
+static void
+store_sticky(TkPipelineStateKind state, const char *reason, TkDiagnosis *diagnosis, const char *change,
+			 const TkChangeId *id)
 {
 	tk_transaction_begin();
 
@@ -132,13 +130,13 @@ store_sticky(TkPipelineStateKind state, const char *reason, const char *hint, co
 	if (tk_redriven_checkpoint() != 0)
 		tk_committable_settle(tk_pipeline->definition->pipeline_id, tk_redriven_checkpoint(), InvalidXLogRecPtr, true, false,
 							  NULL);
-	hint = MemoryContextStrdup(tk_pipeline->context, tk_complete_own_hint(propose_position(hint)));
-	tk_state_sticky(tk_pipeline->definition, tk_state_name(state), reason, hint);
+	if (tk_is_gap(diagnosis->cause) && diagnosis->position == 0)
+		diagnosis->position = propose_position();
+	tk_state_sticky(tk_pipeline->definition, tk_state_name(state), reason, *diagnosis);
 	if (change != NULL)
 		tk_skipped_store(tk_pipeline->definition->pipeline_id, id, change,
 						 tk_last_stop()->reason != NULL ? tk_last_stop()->reason : reason, true);
 	tk_transaction_commit();
-	return hint;
 }
 
 /*
@@ -178,7 +176,7 @@ warn_of_pause(void)
 	if (d != NULL && !d->enabled && !d->dropping)
 		ereport(WARNING,
 				(errmsg("pipeline \"%s\" is paused: %s", d->name, tk_describe_retention()),
-				 errhint("%s", tk_complete_hint(TK_PAUSED_HINT, d->name))));
+				 tk_errcause(d->name, TK_BECAUSE(PAUSED))));
 }
 
 /* The process ends in order.  Tells the log why, unless the server is shut down or the log knows already. */
@@ -223,8 +221,8 @@ count_failed_checkpoint(const char *message)
 }
 
 /* Retry mode has not got past the transaction, or the block with existing rows: it can't be read. */
-static void
-describe_unreadable(const TkChangeId *id, const char *message, const char **whole, const char **reason, const char **hint)
+static TkDiagnosis
+describe_unreadable(const TkChangeId *id, const char *message, const char **whole, const char **reason)
 {
 	if (id->op == 'r')
 	{
@@ -232,13 +230,12 @@ describe_unreadable(const TkChangeId *id, const char *message, const char **whol
 						  tk_copies_in_work()->name);
 		*reason = psprintf("block " INT64_FORMAT " of table %s can't be read: %s", TK_BLOCK_OF(id),
 						   tk_copies_in_work()->name, message);
-		*hint = "CALL kafka.skip() goes on without the existing rows of this block.";
-		return;
+		return TK_BECAUSE(BLOCK_UNREADABLE);
 	}
 	*whole = psprintf("transaction %u, which committed at " TK_LSN ", as a whole", id->xid, LSN_FORMAT_ARGS(id->commit_lsn));
 	*reason = psprintf("transaction %u, which committed at " TK_LSN ", can't be decoded: %s", id->xid,
 					   LSN_FORMAT_ARGS(id->commit_lsn), message);
-	*hint = "CALL kafka.skip() goes on without this transaction.";
+	return TK_BECAUSE(TRANSACTION_UNREADABLE);
 }
 
 /*
@@ -260,8 +257,8 @@ handle_error(void)
 {
 	const TkPipeline *p = tk_pipeline;
 	const char *reason;
-	const char *hint;
-	TkPipelineStateKind sticky = tk_sticky_asked(&reason, &hint);
+	TkDiagnosis diagnosis;
+	TkPipelineStateKind sticky = tk_sticky_asked(&reason, &diagnosis);
 	TkChangeId	id = tk_last_stop()->id;
 	const char *change = tk_last_stop()->description;
 	const TkChangeId *decoded = tk_error_scope.id;
@@ -287,13 +284,6 @@ handle_error(void)
 		tk_note_failure();
 	told = !tk_stopping && is_news(sticky, error->sqlerrcode);
 	concealed = tk_conceal_error(error);
-
-	/* The error is still on PostgreSQL's stack, so errhint() replaces the hint that the log gets. */
-	if (error->hint != NULL)
-	{
-		error->hint = pstrdup(tk_complete_own_hint(error->hint));
-		errhint("%s", error->hint);
-	}
 	if (told && !concealed)
 		EmitErrorReport();
 	FlushErrorState();
@@ -314,13 +304,13 @@ handle_error(void)
 	{
 		id = *decoded;
 		sticky = TK_STATE_FAILED;
-		describe_unreadable(&id, error->message, &change, &reason, &hint);
+		diagnosis = describe_unreadable(&id, error->message, &change, &reason);
 	}
 	if (sticky == TK_STATE_STOPPED && !suspect && p->definition != NULL && !heals(error->sqlerrcode))
 	{
 		sticky = TK_STATE_FAILED;
 		reason = error->message;
-		hint = error->hint ? error->hint : "CALL kafka.resume() tries again.";
+		diagnosis = TK_BECAUSE(LASTING_ERROR, error->hint);
 	}
 	if (sticky == TK_STATE_STOPPED && !suspect && !tk_stopping)
 	{
@@ -330,7 +320,7 @@ handle_error(void)
 		{
 			sticky = TK_STATE_FAILED;
 			reason = too_many;
-			hint = "Correct the cause, then CALL kafka.resume().";
+			diagnosis = TK_BECAUSE(CHECKPOINTS_FAIL);
 		}
 	}
 	AbortOutOfAnyTransaction();
@@ -348,30 +338,28 @@ handle_error(void)
 	tk_stats_failed(sticky != TK_STATE_STOPPED ? reason : error->message, true);
 	if (sticky != TK_STATE_STOPPED)
 	{
-		hint = store_sticky(sticky, reason, hint, change, &id);
+		store_sticky(sticky, reason, &diagnosis, change, &id);
 
 		/* If resume() was called meanwhile the next start follows; the catalog says so, too. */
 		tk_set_state(p->entry, p->entry->generation > p->definition->generation ? TK_STATE_RETRYING : sticky,
-					 reason, hint);
+					 reason, diagnosis);
 		state_told = true;
 		ereport(WARNING,
 				(errmsg("pipeline \"%s\" has stopped (%s): %s", NameStr(p->entry->name), tk_state_name(sticky),
 						tk_describe_retention()),
 				 errdetail("%s", reason),
-				 hint[0] != '\0' ? errhint("%s", hint) : 0));
+				 tk_errcause(NameStr(p->entry->name), diagnosis)));
 		orderly_exit = true;
 		return;
 	}
 	reason = tk_mention_lost_slot(error->message);
-	hint = TK_RETRYING_HINT;
+	diagnosis = TK_BECAUSE(SERVER_ERROR);
 	if (copied != NULL)
 	{
 		reason = psprintf("existing rows of table %s can't be copied: %s", copied, reason);
-		hint = psprintf("SELECT kafka.cancel_snapshot(%s, %s) goes on without the rows of this table "
-						"that are not copied yet.",
-						quote_literal_cstr(NameStr(p->entry->name)), quote_literal_cstr(copied));
+		diagnosis = TK_BECAUSE(SNAPSHOT_FAILS, quote_literal_cstr(copied));
 	}
-	tk_set_state(p->entry, TK_STATE_RETRYING, reason, error->hint != NULL ? error->hint : hint);
+	tk_set_state(p->entry, TK_STATE_RETRYING, reason, tk_diagnose_error(error, diagnosis));
 	state_told = true;
 	tk_request_scout(MyDatabaseId); /* the definition may be gone with its extension */
 	reported = true;
@@ -392,25 +380,25 @@ stay_off(void)
 {
 	const TkPipeline *p = tk_pipeline;
 	const char *reason = tk_describe_other_host(p->options->hosts);
-	const char *hint = TK_OTHER_HOST_HINT;
+	TkDiagnosis diagnosis = TK_BECAUSE(OTHER_HOST);
 
 	/* The launcher doesn't know the settings of a database. */
 	if (reason == NULL && tk_is_developing())
 	{
 		reason = TK_MODE_OFF_REASON;
-		hint = "Reset the setting and CALL kafka.resume(). On a copy for development, CALL kafka.drop_pipeline().";
+		diagnosis = TK_BECAUSE(DATABASE_MODE_OFF);
 	}
 
 	/* The launcher shows the server's mode when this process has ended. */
 	if (reason == NULL)
 		return tk_mode != TK_MODE_SEND;
-	tk_set_state(p->entry, TK_STATE_OFF, reason, hint);
+	tk_set_state(p->entry, TK_STATE_OFF, reason, diagnosis);
 
 	/* If the option was changed meanwhile, another start follows. */
 	state_told = !tk_stop_wanted();
 	ereport(WARNING,
 			(errmsg("pipeline \"%s\" is off: %s", NameStr(p->entry->name), reason),
-			 errhint("%s", tk_complete_hint(hint, NameStr(p->entry->name)))));
+			 tk_errcause(NameStr(p->entry->name), diagnosis)));
 	return true;
 }
 

@@ -270,7 +270,7 @@ accept_position(void)
  * become of accept_position().
  */
 void
-tk_stop_sticky(TkPipelineStateKind state, const char *hint, const char *reason,...)
+tk_stop_sticky(TkPipelineStateKind state, TkDiagnosis diagnosis, const char *reason,...)
 {
 	char		text[400];
 	va_list		args;

@@ -1,6 +1,6 @@
 -- The functions and procedures that earlier releases had.  An update drops them (sql/migrations/finish.sql), and the
 -- grants in older dumps name them (src/sql/api/former_routines.c).  If one has a successor, that has the same name, and
--- gets its grants.
+-- gets its grants.  A function that has got other columns was renamed to former_… by its migration.
 CREATE FUNCTION kafka.former_routines(OUT name name, OUT arguments text, OUT has_successor boolean)
 RETURNS SETOF record LANGUAGE sql STABLE
 BEGIN ATOMIC
@@ -9,6 +9,9 @@ BEGIN ATOMIC
 		('alter_relay', 'name, jsonb, text, text, text', true),
 		('create_relay', 'name, text, text, text', true),
 		('create_relay', 'name, text, jsonb, text, text', true),
+		('former_live', '', true),
+		('former_live_on_server', '', true),
+		('former_live_relay', '', true),
 		('from_debezium', 'text, name', true),
 		('resync_relay', 'name', true),
 		('relay_compare_options', 'jsonb, jsonb', false),

@@ -23,7 +23,8 @@ SELECT p.database AS datname, p.pipeline, p.state, p.reason, p.hint,
 	l.filtered_changes_total, l.spilled_bytes_total, l.changes AS large_transaction_changes,
 	l.spilled_bytes AS large_transaction_spilled_bytes, l.warnings, l.toast_fetches AS toast_fetches_total,
 	l.toast_misses AS toast_misses_total, l.repetitions AS repetitions_total, v.differences AS verified_differences,
-	extract(epoch FROM pg_catalog.clock_timestamp() - v.verified_at)::double precision AS verification_age_seconds
+	extract(epoch FROM pg_catalog.clock_timestamp() - v.verified_at)::double precision AS verification_age_seconds,
+	p.blocked_by, p.left_out_tables, p.cause
 FROM kafka.server_pipelines p
 	JOIN pg_catalog.pg_database d ON d.datname = p.database
 	JOIN kafka.live_verifying() v ON v.database = d.oid AND v.pipeline = p.pipeline
@@ -36,6 +37,9 @@ COMMENT ON COLUMN kafka.metrics.pipeline IS 'Name of the pipeline';
 COMMENT ON COLUMN kafka.metrics.state IS 'State of the pipeline, as in kafka.pipelines';
 COMMENT ON COLUMN kafka.metrics.reason IS 'Why it is in this state';
 COMMENT ON COLUMN kafka.metrics.hint IS 'What to do about it';
+COMMENT ON COLUMN kafka.metrics.cause IS 'Name of the reason, for programs';
+COMMENT ON COLUMN kafka.metrics.blocked_by IS 'The cause that may keep consumers from reading; none without one';
+COMMENT ON COLUMN kafka.metrics.left_out_tables IS 'The first tables whose changes are left out; none without one';
 COMMENT ON COLUMN kafka.metrics.lag_seconds IS
 'Age of the oldest committed transaction that may not be in Kafka; 0 if there is nothing to send; none on a standby';
 COMMENT ON COLUMN kafka.metrics.lag_bytes IS 'WAL that is flushed and not known to be in Kafka; none on a standby';

@@ -57,7 +57,8 @@ COMMENT ON FUNCTION kafka.clean_source_sql(name) IS
 'returns the statements that remove the objects of a relay from its source, or from a clone of that';
 
 CREATE FUNCTION kafka.live_relay(OUT state text, OUT reason text, OUT hint text, OUT lag_seconds double precision,
-	OUT source_retained_wal_bytes bigint, OUT source_wal_until_slot_lost_bytes bigint)
+	OUT source_retained_wal_bytes bigint, OUT source_wal_until_slot_lost_bytes bigint,
+	OUT relies_on_disk boolean, OUT cause text)
 AS 'MODULE_PATHNAME', 'tk_live_relay' LANGUAGE C;
 COMMENT ON FUNCTION kafka.live_relay() IS 'internal: what the supervisor of the relay knows';
 
@@ -89,7 +90,9 @@ SELECT r.name AS relay, r.include, r.exclude,
 		EXTRACT(epoch FROM pg_catalog.clock_timestamp() - (r.heartbeat ->> 'at')::timestamptz)::double precision)
 		AS lag_seconds,
 	l.source_retained_wal_bytes, l.source_wal_until_slot_lost_bytes,
-	'kafka_relay_' || r.name::text AS slot_name
+	'kafka_relay_' || r.name::text AS slot_name, l.relies_on_disk,
+	coalesce(l.cause, CASE WHEN t.state = 'not_copied' THEN 'table_not_copied'
+		WHEN t.state IS NOT NULL THEN 'table_copying' END) AS cause
 FROM kafka.relay r
 	CROSS JOIN kafka.live_relay() l
 	LEFT JOIN (SELECT * FROM kafka.relay_tables WHERE state <> 'streaming' ORDER BY state DESC, "table" LIMIT 1) t

@@ -6,11 +6,18 @@ CREATE FUNCTION kafka.live(OUT pipeline_id integer, OUT pid integer, OUT state t
 	OUT records bigint, OUT bytes bigint, OUT rejected_messages bigint, OUT dead_letters bigint, OUT last_commit_at timestamptz,
 	OUT last_failure_at timestamptz, OUT last_error text, OUT waits_for text, OUT oldest_unsent_commit_at timestamptz,
 	OUT sent_until timestamptz, OUT transactions_per_second double precision, OUT records_per_second double precision,
-	OUT bytes_per_second double precision, OUT queued_records bigint, OUT stats_reset timestamptz)
+	OUT bytes_per_second double precision, OUT queued_records bigint, OUT stats_reset timestamptz,
+	OUT blocked_by text, OUT left_out_tables text, OUT cause text)
 RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'tk_live' LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION kafka.live() IS
 'what shared memory knows of this database''s pipelines';
+
+-- Each step has at most one of the words of a subcommand, a statement, and a part of the container's file in JSON.
+CREATE FUNCTION kafka.list_steps(cause text, name name, "position" pg_lsn, role name,
+	OUT text text, OUT words text[], OUT statement text, OUT setting text) RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'tk_list_steps' LANGUAGE C IMMUTABLE PARALLEL SAFE;
+COMMENT ON FUNCTION kafka.list_steps(text, name, pg_lsn, name) IS 'internal: the remedy of a cause for kafka-relay';
 
 CREATE FUNCTION kafka.live_redrive(OUT pipeline_id integer, OUT redrive_off text) RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'tk_live_redrive' LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE;
@@ -49,7 +56,9 @@ SELECT p.name AS pipeline, p.owner, p.server,
 		END) AS hint,
 	s.uuid, s.progress_topic,
 	pg_catalog.format('tk_%s_%s', d.oid, p.pipeline_id) AS slot_name,
-	(SELECT o.redrive_off FROM kafka.live_redrive() o WHERE o.pipeline_id = p.pipeline_id) AS redrive_off
+	(SELECT o.redrive_off FROM kafka.live_redrive() o WHERE o.pipeline_id = p.pipeline_id) AS redrive_off,
+	coalesce(l.cause, CASE WHEN s.sticky_resumes >= p.resumes THEN s.sticky_cause END,
+		CASE WHEN s.pipeline_id IS NULL THEN 'restored' WHEN l.state IS NULL THEN 'not_read_yet' END) AS cause
 FROM kafka.pipeline p
 	CROSS JOIN pg_catalog.pg_database d
 	LEFT JOIN kafka.pipeline_state s ON s.pipeline_id = p.pipeline_id AND s.database_oid = d.oid
@@ -76,7 +85,9 @@ SELECT p.name AS pipeline, l.pid, coalesce(l.state, 'stopped') AS state,
 	pg_catalog.pg_wal_lsn_diff(w.flushed, r.restart_lsn)::bigint AS retained_wal_bytes, r.wal_status,
 	l.transactions_per_second, l.records_per_second, l.bytes_per_second, l.queued_records, l.stats_reset,
 	(SELECT o.redrive_off FROM kafka.live_redrive() o WHERE o.pipeline_id = p.pipeline_id) AS redrive_off,
-	t.toast_fetches, t.toast_misses, t.repetitions
+	t.toast_fetches, t.toast_misses, t.repetitions,
+	coalesce(l.cause,
+		CASE WHEN s.pipeline_id IS NULL THEN 'restored' WHEN l.state IS NULL THEN 'not_read_yet' END) AS cause
 FROM kafka.pipeline p
 	CROSS JOIN pg_catalog.pg_database d
 	CROSS JOIN LATERAL (SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_last_wal_replay_lsn()
@@ -142,7 +153,8 @@ CREATE FUNCTION kafka.live_on_server(OUT database oid, OUT pipeline name, OUT ca
 	OUT records bigint, OUT bytes bigint, OUT rejected_messages bigint, OUT dead_letters bigint, OUT last_commit_at timestamptz,
 	OUT last_failure_at timestamptz, OUT last_error text, OUT waits_for text, OUT oldest_unsent_commit_at timestamptz,
 	OUT sent_until timestamptz, OUT transactions_per_second double precision, OUT records_per_second double precision,
-	OUT bytes_per_second double precision, OUT queued_records bigint, OUT stats_reset timestamptz)
+	OUT bytes_per_second double precision, OUT queued_records bigint, OUT stats_reset timestamptz,
+	OUT blocked_by text, OUT left_out_tables text, OUT cause text)
 RETURNS SETOF record
 AS 'MODULE_PATHNAME', 'tk_live_on_server' LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION kafka.live_on_server() IS
@@ -156,7 +168,8 @@ SELECT d.datname AS database, l.pipeline, l.state, nullif(l.reason, '') AS reaso
 	END AS lag_time,
 	pg_catalog.pg_wal_lsn_diff(w.flushed, sent.lsn)::bigint AS lag_bytes,
 	pg_catalog.pg_wal_lsn_diff(w.flushed, r.restart_lsn)::bigint AS retained_wal_bytes, r.wal_status, r.safe_wal_size,
-	l.checkpoints, l.transactions, l.records, l.bytes, l.rejected_messages, l.dead_letters, l.last_commit_at, l.stats_reset
+	l.checkpoints, l.transactions, l.records, l.bytes, l.rejected_messages, l.dead_letters, l.last_commit_at,
+	l.stats_reset, l.blocked_by, l.left_out_tables, l.cause
 FROM kafka.live_on_server() l
 	JOIN pg_catalog.pg_database d ON d.oid = l.database
 	CROSS JOIN LATERAL (SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_last_wal_replay_lsn()

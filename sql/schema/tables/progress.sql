@@ -26,7 +26,9 @@ CREATE TABLE kafka.pipeline_state (
 	created_at timestamptz DEFAULT pg_catalog.now(),
 	drained_in numeric(20, 0),			-- the system identifier of a server that was shut down when Kafka had all its
 							-- changes, until that server starts again
-	restored_at timestamptz				-- when resume() has adopted a restored or cloned definition
+	restored_at timestamptz,			-- when resume() has adopted a restored or cloned definition
+	sticky_cause text,				-- a name in src/server/cause_list.h
+	sticky_position pg_lsn				-- the one that the remedy gives to accept_position()
 ) WITH (fillfactor = 50);
 ALTER TABLE kafka.pipeline_state ENABLE ROW LEVEL SECURITY, ALTER sticky_reason SET STATISTICS 0;
 

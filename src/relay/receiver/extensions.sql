@@ -169,13 +169,13 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_follow_successor(regclass, boolean) IS 'internal: lets the new table of a swap go on';
 
 -- A table whose type an older version couldn't create must not begin to be sent by an update alone.  Version 1.4 has
--- stored no "missing_types", so only the text of its obstacle tells.
+-- stored no "missing_types", so the update to 2.0 has noted "lacks_type" instead.
 CREATE FUNCTION kafka.relay_is_held_back(received jsonb) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN EXISTS (SELECT FROM kafka.relay_table
 		WHERE source_oid = (received ->> 'oid')::oid AND obstacle IS NOT NULL
-			AND coalesce(NOT description #> '{missing_types, 0}' ? 'extension', obstacle ~ 'can''t have its type')
+			AND coalesce(NOT description #> '{missing_types, 0}' ? 'extension', description ? 'lacks_type')
 			AND NOT EXISTS (SELECT FROM pg_attribute
 				WHERE attrelid = "table" AND atttypid = 'kafka.missing_type'::regtype)
 			AND kafka.relay_list_missing_types(received) IS NOT NULL

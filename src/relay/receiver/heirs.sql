@@ -107,7 +107,7 @@ COMMENT ON FUNCTION kafka.relay_inherit_masks(kafka.pipeline) IS 'internal: hide
 -- original's pipeline and write into its topics.  Each of the causes below may be a sign of that.  "reason" lists all
 -- that apply, and "hint" has the remedy for the first.  forget_lost_pipeline() overrides them all ("is_accepted"),
 -- whereas a review only accepts differences (differences.sql).
-CREATE FUNCTION kafka.relay_check_heir(p kafka.pipeline, sent pg_lsn, OUT reason text, OUT hint text)
+CREATE FUNCTION kafka.relay_check_heir(p kafka.pipeline, sent pg_lsn, OUT reason text, OUT hint text, OUT cause text)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	differences text[] := ARRAY(SELECT kafka.relay_list_differences(p));
@@ -117,16 +117,18 @@ BEGIN
 	IF (SELECT released IS NOT NULL FROM kafka.relay) THEN
 		reason := 'sends nothing yet, because the lost relay has released its source';
 		hint := 'The view kafka.relays says how to go on.';
+		cause := 'awaits_relay';
 		RETURN;
 	ELSIF (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = p.pipeline_id) THEN
 		RETURN;
 	END IF;
-	SELECT 'sends nothing yet, because ' || string_agg(cause, ', and ' ORDER BY rank),
+	SELECT 'sends nothing yet, because ' || string_agg(sign, ', and ' ORDER BY rank),
 		format('If the source is a clone, CALL kafka.drop_pipeline(%1$L); SELECT kafka.forget_lost_pipeline(%1$L); '
 			'and create the pipeline with its own topic_prefix, and its own topics for outboxes. '
 			'If the source is the original, ', p.name)
-		|| (array_agg(remedy ORDER BY rank))[1] || format(' SELECT kafka.forget_lost_pipeline(%L).', p.name)
-	INTO reason, hint
+		|| (array_agg(remedy ORDER BY rank))[1] || format(' SELECT kafka.forget_lost_pipeline(%L).', p.name),
+		CASE WHEN bool_or(rank IN (2, 3)) THEN 'differs_from_lost' ELSE 'source_may_be_clone' END
+	INTO reason, hint, cause
 	FROM (
 		SELECT 1, concat('the relay that it would replace still runs',
 				' on "' || nullif(adoption ->> 'running', '') || '"', ' and follows another database'),
@@ -161,7 +163,7 @@ BEGIN
 			'To send all that the slot has, perhaps a second time,'
 		WHERE sent = '0/0' AND EXISTS (SELECT FROM kafka.relay_list_lost(p.name, 'row')
 			WHERE note ->> 'of' = 'written_topic' AND note #>> '{row, topic}' <> progress)
-	) causes (rank, cause, remedy);
+	) signs (rank, sign, remedy);
 END $$;
 COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline, pg_lsn) IS 'internal: why a pipeline waits for the user';
 

@@ -103,7 +103,7 @@ refuse_shorter_wal(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("the source's WAL ends before what the relay has applied, as after a restore or a failover"),
-			 errhint("%s", tk_propose_resync(tk_tapped_relay))));
+			 errhint("%s", tk_make_hint(tk_tapped_relay->name, TK_BECAUSE(STREAM_UNREADABLE)))));
 }
 
 /* Without a slot the stream fails to start, and the supervisor says why. */

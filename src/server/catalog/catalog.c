@@ -203,7 +203,8 @@ tk_state_load(const TkDefinition *definition, TkState *state)
 	{
 		state->sticky_state = tk_get_text(row, "sticky_state");
 		state->sticky_reason = tk_get_text(row, "sticky_reason");
-		state->sticky_hint = tk_get_text(row, "sticky_hint");
+		state->sticky_diagnosis.cause = tk_find_cause(tk_get_text(row, "sticky_cause"));
+		state->sticky_diagnosis.hint = tk_get_text(row, "sticky_hint");
 	}
 }
 
@@ -262,6 +263,7 @@ tk_state_started(int32 pipeline_id, bool upgraded, int64 accepted_resumes, XLogR
 	};
 	static TkStatement statement = {
 		"UPDATE kafka.pipeline_state SET started = true, stop_lsn = $3, sticky_state = NULL, sticky_reason = NULL, "
+		"sticky_cause = NULL, sticky_position = NULL, "
 		"sticky_hint = NULL, sticky_since = NULL, sticky_resumes = NULL, accepted_resumes = $2 WHERE pipeline_id = $1",
 		3, {INT4OID, INT8OID, LSNOID}, NULL
 	};
@@ -343,22 +345,25 @@ tk_state_settled(int32 pipeline_id, XLogRecPtr position)
 }
 
 void
-tk_state_sticky(const TkDefinition *d, const char *state, const char *reason, const char *hint)
+tk_state_sticky(const TkDefinition *d, const char *state, const char *reason, TkDiagnosis diagnosis)
 {
 	static TkStatement statement = {
 		"UPDATE kafka.pipeline_state SET sticky_state = $2, sticky_reason = $3, sticky_hint = $4, "
-		"sticky_since = pg_catalog.now(), sticky_resumes = $5 WHERE pipeline_id = $1",
-		5, {INT4OID, TEXTOID, TEXTOID, TEXTOID, INT8OID}, NULL
+		"sticky_since = pg_catalog.now(), sticky_resumes = $5, sticky_cause = $6, sticky_position = $7 "
+		"WHERE pipeline_id = $1",
+		7, {INT4OID, TEXTOID, TEXTOID, TEXTOID, INT8OID, TEXTOID, LSNOID}, NULL
 	};
-	Datum		values[5];
+	Datum		values[7];
 
 	/* Store the number of resumes that this start has read.  A newer resume must still end the sticky state. */
 	values[4] = Int64GetDatum(d->resumes);
 	values[0] = Int32GetDatum(d->pipeline_id);
 	values[1] = CStringGetTextDatum(state);
 	values[2] = CStringGetTextDatum(reason);
-	values[3] = CStringGetTextDatum(hint);
-	tk_execute(&statement, values, NULL, false);
+	values[3] = CStringGetTextDatum(tk_make_hint(d->name, diagnosis));
+	values[5] = CStringGetTextDatum(tk_cause_name(diagnosis.cause));
+	values[6] = LSNGetDatum(diagnosis.position);
+	tk_execute(&statement, values, tk_is_gap(diagnosis.cause) ? NULL : "      n", false);
 }
 
 char *

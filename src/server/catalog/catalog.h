@@ -62,7 +62,7 @@ typedef struct TkState
 								 * known */
 	char	   *sticky_state;	/* NULL = the pipeline isn't in a sticky state */
 	char	   *sticky_reason;
-	char	   *sticky_hint;
+	TkDiagnosis sticky_diagnosis;
 } TkState;
 
 /*
@@ -144,7 +144,8 @@ extern void tk_forget_dropped_tables(int32 pipeline_id, XLogRecPtr position);
 
 /* Stores that all changes up to this position are sent.  When this is durable, the slot may advance to it. */
 extern void tk_state_settled(int32 pipeline_id, XLogRecPtr position);
-extern void tk_state_sticky(const TkDefinition *definition, const char *state, const char *reason, const char *hint);
+extern void tk_state_sticky(const TkDefinition *definition, const char *state, const char *reason,
+							TkDiagnosis diagnosis);
 
 /* Converts text from the database's encoding to UTF-8, for Kafka.  The result is a copy. */
 extern char *tk_to_utf8(const char *text);

@@ -40,7 +40,7 @@ typedef struct Delay
 {
 	TkPipelineStateKind state;
 	const char *reason;
-	const char *hint;
+	TkDiagnosis diagnosis;
 } Delay;
 
 /* Returns whether the pipeline had another reason before. */
@@ -64,11 +64,11 @@ publish_pipeline(Oid catalog, const TkRow *row, const Delay *delay)
 	entry = tk_registry_publish(&p);
 
 	/* A session's ALTER EXTENSION UPDATE waits for our lock on kafka.pipeline, so no worker has the entry. */
-	if (entry == NULL || (delay->state == TK_STATE_STARTING && entry->reason[0] != '\0'))
+	if (entry == NULL || (delay->state == TK_STATE_STARTING && entry->why.cause != TK_BECAUSE_NOTHING))
 		return false;
-	is_news = strncmp(entry->reason, delay->reason, TK_REASON_MAX / 2) != 0;
+	is_news = strncmp(entry->why.reason, delay->reason, TK_REASON_MAX / 2) != 0;
 	tk_set_state(entry, DatumGetBool(tk_get_value(row, "enabled")) && !p.restored ? delay->state : TK_STATE_STOPPED,
-				 delay->reason, delay->hint);
+				 delay->reason, delay->diagnosis);
 	return is_news;
 }
 
@@ -123,7 +123,7 @@ explain_failure(const char *version, const ErrorData *error)
 	delay.reason = psprintf("the extension's catalog has version %s, and its update to " TK_VERSION " has failed: %s%s%s",
 							version, error->message, error->detail != NULL ? ". " : "",
 							error->detail != NULL ? error->detail : "");
-	delay.hint = psprintf("%s The server tries again by itself.", remedy);
+	delay.diagnosis = TK_BECAUSE(CATALOG_UPDATE_FAILS, remedy);
 	return delay;
 }
 
@@ -131,7 +131,7 @@ explain_failure(const char *version, const ErrorData *error)
 static void
 announce_update(const char *version)
 {
-	Delay		delay = {.state = TK_STATE_STARTING};
+	Delay		delay = {.state = TK_STATE_STARTING,.diagnosis = TK_BECAUSE(CATALOG_UPDATING)};
 
 	delay.reason = psprintf("the extension's catalog has version %s, and is being updated to " TK_VERSION, version);
 	if (RecoveryInProgress())
@@ -139,7 +139,7 @@ announce_update(const char *version)
 		delay.state = TK_STATE_STANDBY;
 		delay.reason = psprintf("the extension's catalog has version %s, and this standby's library " TK_VERSION
 								", so a slot that it has stays where it is", version);
-		delay.hint = "Give both servers the same library, and restart the one that gets it.";
+		delay.diagnosis = TK_BECAUSE(LIBRARIES_DIFFER);
 	}
 	(void) publish_pipelines(&delay);
 }
@@ -170,7 +170,7 @@ tk_update_catalog(void)
 		ereport(publish_pipelines(&delay) ? WARNING : DEBUG1,
 				(errcode(error->sqlerrcode),
 				 errmsg("in database \"%s\" %s", get_database_name(MyDatabaseId), delay.reason),
-				 errhint("%s", delay.hint)));
+				 tk_errcause("", delay.diagnosis)));
 	}
 	else if (version != NULL)
 		ereport(LOG,
@@ -195,20 +195,20 @@ find_failure(void)
 }
 
 const char *
-tk_explain_outdated_catalog(const char **reason, const char **hint)
+tk_explain_outdated_catalog(const char **reason, TkDiagnosis *diagnosis)
 {
 	TkEntryCopy *failure = tk_shared != NULL ? find_failure() : NULL;
-	TkStateText *text = palloc(sizeof(TkStateText));
+	TkExplanation *text = palloc(sizeof(TkExplanation));
 
 	if (failure != NULL && tk_refresh_copy(failure, text))
 	{
 		*reason = text->reason;
-		*hint = text->hint;
+		*diagnosis = TK_STORED(text);
 		return tk_state_name(failure->state);
 	}
 	*reason = psprintf("the extension's catalog has version %s, and is not updated to " TK_VERSION " yet",
 					   tk_find_other_version());
-	*hint = "The primary tries the update by itself, and its log says why an attempt has failed.";
+	*diagnosis = TK_BECAUSE(CATALOG_UPDATING);
 	return tk_state_name(RecoveryInProgress() ? TK_STATE_STANDBY : TK_STATE_STARTING);
 }
 

@@ -9,6 +9,8 @@
 
 #include "fmgr.h"
 
+#include "server/causes.h"
+
 /*
  * For a scout, outside a transaction.  Returns true if the catalog has the library's version by now, or if the database
  * lacks the extension.  Otherwise the registry has the pipelines, with the reason why they wait.
@@ -16,7 +18,7 @@
 extern bool tk_update_catalog(void);
 
 /* For a catalog of another version: returns the name of the state, and says why nothing runs. */
-extern const char *tk_explain_outdated_catalog(const char **reason, const char **hint);
+extern const char *tk_explain_outdated_catalog(const char **reason, TkDiagnosis *diagnosis);
 
 /* Waits a few seconds for the update of an older catalog, unless that has failed already, or can't succeed now. */
 extern void tk_await_update(void);

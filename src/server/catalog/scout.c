@@ -89,26 +89,23 @@ list_left_out(const TkDefinition *d)
 	return tables != NIL ? tk_published_among(d, tk_make_oid_set(tables)) : NIL;
 }
 
-/*
- * Names the sent tables whose changes are left out, for the pipeline's reason.  doc/metrics_queries.yaml looks for its
- * words.
- */
+/* Names the sent tables whose changes are left out, for the pipeline's reason and for an alert. */
 static void
 publish_left_out(const TkDefinition *d, TkPipelineEntry *entry)
 {
-	TkBlockage	text = {"", "The view kafka.warnings says why changes are left out, unless the warning was dismissed."};
+	char		names[TK_REASON_MAX] = "";
 	List	   *tables = list_left_out(d);
 	int			named = 0;
 
-	/* Half of the room suffices for any name. */
-	for (; named < list_length(tables) && strlen(text.reason) < TK_REASON_MAX / 2; named++)
+	/* The rest of the room suffices for any name, and for the words of the reason. */
+	for (; named < list_length(tables) && strlen(names) < TK_REASON_MAX / 3; named++)
 	{
-		strlcat(text.reason, named == 0 ? "changes of these tables are left out: " : ", ", TK_REASON_MAX);
-		strlcat(text.reason, tk_qualified_name(list_nth_oid(tables, named)), TK_REASON_MAX);
+		strlcat(names, named == 0 ? "" : ", ", TK_REASON_MAX);
+		strlcat(names, tk_qualified_name(list_nth_oid(tables, named)), TK_REASON_MAX);
 	}
 	if (named < list_length(tables))
-		strlcat(text.reason, psprintf(" and %d more", list_length(tables) - named), TK_REASON_MAX);
-	tk_publish_left_out(entry, &text);
+		strlcat(names, psprintf(" and %d more", list_length(tables) - named), TK_REASON_MAX);
+	tk_publish_left_out(entry, names);
 }
 
 /* Sums up the pipeline's rows in the view kafka.verifications. */
@@ -149,19 +146,19 @@ publish_definition(const TkDefinition *d)
 		 */
 		p.restored = true;
 		p.reason = "this definition was restored or cloned into this database";
-		p.hint = "CALL kafka.resume() starts it here, as a new pipeline.";
+		p.diagnosis = TK_BECAUSE(RESTORED);
 	}
 	else if (state.sticky_state != NULL)
 	{
 		p.state = tk_state_find(state.sticky_state);
 		p.reason = state.sticky_reason;
-		p.hint = state.sticky_hint;
+		p.diagnosis = state.sticky_diagnosis;
 	}
 	else if (RecoveryInProgress() && tk_server_copies_slots())
 	{
 		p.state = TK_STATE_STANDBY;
 		p.reason = "PostgreSQL copies its replication slot to this standby (sync_replication_slots)";
-		p.hint = "A failover is safe when pg_replication_slots shows the slot as synced and not temporary.";
+		p.diagnosis = TK_BECAUSE(STANDBY_SYNCS_SLOT);
 	}
 	else
 		p.wanted = d->enabled && !d->dropping;

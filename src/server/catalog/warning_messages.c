@@ -72,34 +72,10 @@ tk_find_warnings(int32 pipeline_id, Oid table, TkWarningKind kind)
 											TK_CELL("kind", CStringGetTextDatum(tk_warning_name(kind)))));
 }
 
-static bool
-begins_with(const char *text, const char *words)
-{
-	return strncmp(text, words, strlen(words)) == 0;
-}
-
-/* A row that was stored in the catalog of an older version has only its texts. */
 int
 tk_load_traits(const TkRow *warning)
 {
-	const char *reason;
-	const char *hint;
-	const char *changes;
-	bool		is_not_sent;
-
-	if (!tk_is_null(warning, "traits"))
-		return DatumGetInt32(tk_get_value(warning, "traits"));
-	reason = tk_get_text(warning, "reason");
-	hint = tk_is_null(warning, "hint") ? "" : tk_get_text(warning, "hint");
-	changes = strstr(reason, "updates and deletes ");
-	is_not_sent = tk_find_warning_kind(tk_get_text(warning, "kind")) == TK_WARNING_NOT_SENT;
-	return (is_not_sent && begins_with(reason, TK_HIDDEN_KEY) ? TK_TRAIT_HIDDEN_KEY : 0) |
-		(is_not_sent && begins_with(reason, "column ") ? TK_TRAIT_OF_COLUMN : 0) |
-		(changes != NULL && strstr(changes, "are not sent") != NULL ? TK_TRAIT_WITHHELD : 0) |
-		(strstr(reason, TK_BY_TABLE_RULE) != NULL ? TK_TRAIT_QUOTES_RULE : 0) |
-		(begins_with(hint, TK_IDENTITY_HINT) ? TK_TRAIT_IDENTITY_HINT : 0) |
-		(begins_with(hint, TK_SECOND_FORMAT) ? TK_TRAIT_SECOND_FORMAT : 0) |
-		(strstr(hint, TK_NEEDS_KEY) != NULL || strstr(hint, TK_STORING_HINT) != NULL ? TK_TRAIT_KEYLESS_HINT : 0);
+	return tk_is_null(warning, "traits") ? 0 : DatumGetInt32(tk_get_value(warning, "traits"));
 }
 
 /* Takes over what the newest row says now.  The transaction may have dropped the extension. */

@@ -12,7 +12,6 @@
 #include "storage/proc.h"
 
 #include "server/runtime/entries.h"
-#include "server/runtime/state_hints.h"
 
 static int64 attached_generation;
 
@@ -112,7 +111,7 @@ tk_copy_next_entry(Oid database, TkEntryCopy *copy)
 }
 
 bool
-tk_refresh_copy(TkEntryCopy *copy, TkStateText *text)
+tk_refresh_copy(TkEntryCopy *copy, TkExplanation *why)
 {
 	bool		exists;
 
@@ -122,11 +121,8 @@ tk_refresh_copy(TkEntryCopy *copy, TkStateText *text)
 	exists = has_pipeline(copy->entry, copy->database, copy->pipeline_id);
 	if (exists)
 		*copy = make_copy(copy->entry);
-	if (exists && text != NULL)
-	{
-		strlcpy(text->reason, copy->entry->reason, sizeof(text->reason));
-		strlcpy(text->hint, copy->entry->hint, sizeof(text->hint));
-	}
+	if (exists && why != NULL)
+		*why = copy->entry->why;
 	LWLockRelease(tk_shared->lock);
 	return exists;
 }
@@ -172,10 +168,10 @@ tk_publish_gone(const TkEntryCopy *copy)
 }
 
 void
-tk_publish_left_out(TkPipelineEntry *entry, const TkBlockage *text)
+tk_publish_left_out(TkPipelineEntry *entry, const char *tables)
 {
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	entry->left_out = *text;
+	strlcpy(entry->left_out, tables, sizeof(entry->left_out));
 	LWLockRelease(tk_shared->lock);
 }
 
@@ -214,7 +210,7 @@ tk_attach_worker(int index, Oid database, int32 pipeline_id)
 	attached_generation = entry->generation;
 	entry->altered = false;		/* the worker reads the definition after this */
 	entry->redrive_off[0] = '\0';
-	entry->blockage.reason[0] = '\0';
+	memset(&entry->blockage, 0, sizeof(entry->blockage));
 	entry->ntopics = 0;
 	entry->pid = MyProcPid;
 	entry->latch = &MyProc->procLatch;
@@ -238,18 +234,18 @@ tk_detach_worker(TkPipelineEntry *entry, bool orderly, bool state_told)
 
 	/* pause() may have come after this process has told of its failure. */
 	if (!entry->wanted && !tk_state_is_sticky(entry->state))
-		tk_note_state(entry, TK_STATE_STOPPED, NULL, NULL);
+		tk_note_state(entry, TK_STATE_STOPPED, NULL, TK_NO_CAUSE);
 	else if (entry->wanted && !state_told && orderly)
-		tk_note_state(entry, TK_STATE_STARTING, NULL, NULL);
+		tk_note_state(entry, TK_STATE_STARTING, NULL, TK_NO_CAUSE);
 	else if (entry->wanted && !state_told)
-		tk_note_state(entry, TK_STATE_RETRYING, "its process was ended; see the server's log", TK_RETRYING_HINT);
+		tk_note_state(entry, TK_STATE_RETRYING, "its process was ended; see the server's log",
+					  TK_BECAUSE(SERVER_ERROR));
 
 	/* A standby's worker sends nothing, so it could never get past a failure. */
 	if (!orderly && entry->state == TK_STATE_RETRYING && !RecoveryInProgress())
 	{
 		entry->failure.lasts = true;
-		strlcpy(entry->failure.reason, entry->reason, sizeof(entry->failure.reason));
-		strlcpy(entry->failure.hint, entry->hint, sizeof(entry->failure.hint));
+		entry->failure.why = entry->why;
 	}
 	LWLockRelease(tk_shared->lock);
 	ConditionVariableBroadcast(&entry->changed);

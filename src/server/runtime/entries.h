@@ -38,13 +38,6 @@ typedef struct TkEntryCopy
 	bool		active;			/* it has a worker, or may get one at any moment */
 } TkEntryCopy;
 
-/* The texts are apart from the copy, so that kafka.produce() and commits don't pay for them. */
-typedef struct TkStateText
-{
-	char		reason[TK_REASON_MAX];
-	char		hint[TK_HINT_MAX];
-} TkStateText;
-
 /* Copies the entry of a pipeline of this database.  There is none if the library isn't preloaded. */
 extern TkEntryCopy tk_copy_entry(Oid catalog, int32 pipeline_id);
 
@@ -58,10 +51,11 @@ extern List *tk_copy_entries(Oid database);
 extern bool tk_copy_next_entry(Oid database, TkEntryCopy *copy);
 
 /*
- * Copies the entry again, and its texts unless "text" is NULL.  Returns false and changes nothing if the entry no
- * longer has the copy's database and pipeline_id.  So true also confirms an atomic field that was read just before.
+ * Copies the entry again, and its explanation unless "why" is NULL: kafka.produce() and commits shall not pay for that.
+ * Returns false and changes nothing if the entry no longer has the copy's database and pipeline_id.  So true also
+ * confirms an atomic field that was read just before.
  */
-extern bool tk_refresh_copy(TkEntryCopy *copy, TkStateText *text);
+extern bool tk_refresh_copy(TkEntryCopy *copy, TkExplanation *why);
 
 /* These two do nothing if the pipeline was dropped meanwhile. */
 extern bool tk_copy_entry_with_stats(const TkEntryCopy *copy, TkPipelineEntry *whole, TkStats *stats);
@@ -69,7 +63,7 @@ extern void tk_reset_entry_stats(const TkEntryCopy *copy);
 
 /* Publishes that the pipeline was dropped. */
 extern void tk_publish_gone(const TkEntryCopy *copy);
-extern void tk_publish_left_out(TkPipelineEntry *entry, const TkBlockage *text);
+extern void tk_publish_left_out(TkPipelineEntry *entry, const char *tables);
 extern void tk_publish_verified(TkPipelineEntry *entry, int64 differences, TimestampTz verified_at);
 
 /* Asks the workers of a database to end and start again. */

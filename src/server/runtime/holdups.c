@@ -44,12 +44,12 @@
 #define LATE_MS TK_PAUSE(60000)
 #define LATE_BY_INTERVAL_MS 300000
 
-static const TkHoldup none = {NULL, NULL};
+static const TkHoldup none = {0};
 
 static TkHoldup
-make_holdup(const char *reason, const char *hint)
+make_holdup(const char *reason, TkDiagnosis diagnosis)
 {
-	TkHoldup	holdup = {reason, hint};
+	TkHoldup	holdup = {reason, diagnosis};
 
 	return holdup;
 }
@@ -129,9 +129,9 @@ blame_transaction(const char *effect, TransactionId xid)
 
 	if (pid == 0)
 		return make_holdup(psprintf("%s transaction %u, which is prepared", effect, xid),
-						   tk_propose_end_of_prepared(xid));
+						   TK_BECAUSE(OPEN_TRANSACTION, tk_propose_end_of_prepared(xid)));
 	return make_holdup(psprintf("%s transaction %u, which is running in process %d", effect, xid, pid),
-					   propose_end_of_session(pid));
+					   TK_BECAUSE(OPEN_TRANSACTION, propose_end_of_session(pid)));
 }
 
 static const LockInstanceData *
@@ -220,18 +220,18 @@ is_late(const TkPipelineEntry *entry, const TkStats *stats, TkWaitKind awaited)
 }
 
 static TkHoldup
-describe_lag(uint64 lag, const char *cause, const char *hint)
+describe_lag(uint64 lag, const char *cause, TkDiagnosis diagnosis)
 {
 	const char *amount = TextDatumGetCString(DirectFunctionCall1(pg_size_pretty, Int64GetDatum((int64) lag)));
 
-	return make_holdup(psprintf("it is %s of WAL behind, because %s", amount, cause), hint);
+	return make_holdup(psprintf("it is %s of WAL behind, because %s", amount, cause), diagnosis);
 }
 
-static const char *
+static TkDiagnosis
 propose_view(const char *view, const TkPipelineEntry *entry, const char *use)
 {
-	return psprintf("SELECT * FROM kafka.%s WHERE pipeline = %s %s.", view, quote_literal_cstr(NameStr(entry->name)),
-					use);
+	return TK_BECAUSE(LAGGING, psprintf("SELECT * FROM kafka.%s WHERE pipeline = %s %s.", view,
+										quote_literal_cstr(NameStr(entry->name)), use));
 }
 
 static TkHoldup
@@ -241,10 +241,11 @@ explain_lag(const TkPipelineEntry *entry, const TkStats *stats, TkWaitKind await
 	TransactionId prepared = holder == 0 ? find_prepared_holder(entry->pid) : InvalidTransactionId;
 
 	if (holder > 0)
-		return describe_lag(lag, psprintf("it waits for a lock of process %d", holder), propose_end_of_session(holder));
+		return describe_lag(lag, psprintf("it waits for a lock of process %d", holder),
+							TK_BECAUSE(LOCKED, propose_end_of_session(holder)));
 	if (TransactionIdIsValid(prepared))
 		return describe_lag(lag, psprintf("it waits for a lock of transaction %u, which is prepared", prepared),
-							tk_propose_end_of_prepared(prepared));
+							TK_BECAUSE(LOCKED, tk_propose_end_of_prepared(prepared)));
 	if (entry->state == TK_STATE_STARTING)
 		return describe_lag(lag, "it is still starting",
 							propose_view("stat_pipelines", entry, "shows what it waits for"));
@@ -252,8 +253,7 @@ explain_lag(const TkPipelineEntry *entry, const TkStats *stats, TkWaitKind await
 		return describe_lag(lag, psprintf("it decodes the large transaction %u", stats->decoding.xid),
 							propose_view("stat_progress_decoding", entry, "shows how far it is"));
 	if (awaited == TK_WAIT_INTERVAL)
-		return describe_lag(lag, "it waits for its checkpoint_interval",
-							"SELECT kafka.alter_pipeline('{\"checkpoint_interval\": null}') restores the default.");
+		return describe_lag(lag, "it waits for its checkpoint_interval", TK_BECAUSE(LONG_INTERVAL));
 	return describe_lag(lag, awaited >= TK_WAIT_ACKNOWLEDGEMENTS ? "it waits for Kafka" :
 						"it has much to decode",
 						propose_view("stat_checkpoints", entry, "shows which step of a checkpoint is slow"));
@@ -298,8 +298,7 @@ explain_unreleased(uint64 retained)
 		return none;
 	return make_holdup(psprintf("%s, because PostgreSQL moves a slot only about every 15 seconds",
 								describe_retained(retained)),
-					   "It releases the WAL by itself. Let max_slot_wal_keep_size and the disk allow for the WAL of "
-					   "several minutes.");
+					   TK_BECAUSE(WAL_NOT_RELEASED));
 }
 
 static TkHoldup

@@ -12,7 +12,7 @@
 typedef struct TkHoldup
 {
 	const char *reason;			/* NULL: nothing holds the pipeline up */
-	const char *hint;
+	TkDiagnosis diagnosis;
 } TkHoldup;
 
 /* Takes copies of an entry and of its statistics.  To be called in a transaction, without the registry's lock. */

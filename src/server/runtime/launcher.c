@@ -72,7 +72,6 @@
 #include "server/runtime/registry.h"
 #include "server/runtime/shared_topics.h"
 #include "server/runtime/slot.h"
-#include "server/runtime/state_hints.h"
 #include "server/runtime/subscriptions.h"
 #include "server/runtime/upgraded.h"
 
@@ -119,7 +118,7 @@ typedef struct Errand
 	Oid			database;
 	int			failures;		/* number of consecutive scouts that failed */
 	int64		due_us;
-}			Errand;
+} Errand;
 
 /* State of the launcher: the waiting errands in their order, and the running scout. */
 static List *errands = NIL;
@@ -435,7 +434,7 @@ switch_off(TkPipelineEntry *entry)
 	if (stop)
 		tk_wake_worker(entry);
 	if (show)
-		tk_set_state(entry, TK_STATE_OFF, TK_MODE_OFF_REASON, TK_MODE_OFF_HINT);
+		tk_set_state(entry, TK_STATE_OFF, TK_MODE_OFF_REASON, TK_BECAUSE(MODE_OFF));
 }
 
 /* The mode has changed.  A worker finds out whether a pipeline is off for another reason, too. */
@@ -449,7 +448,7 @@ switch_on(void)
 		LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 		if (entry->in_use && entry->state == TK_STATE_OFF && entry->pid == 0)
 		{
-			entry->reason[0] = entry->hint[0] = '\0';
+			memset(&entry->why, 0, sizeof(entry->why));
 			tk_move_state(entry, entry->wanted ? TK_STATE_STARTING : TK_STATE_STOPPED);
 		}
 		LWLockRelease(tk_shared->lock);
@@ -603,27 +602,26 @@ tend_pipeline(int index, int64 now, BackgroundWorkerHandle **handle)
 	LWLockRelease(tk_shared->lock);
 	if (!no_worker)
 		return BACKOFF_FIRST_MS;
-	tk_set_state(entry, TK_STATE_RETRYING, "no free background worker slot",
-				 "Raise max_worker_processes and restart the server.");
+	tk_set_state(entry, TK_STATE_RETRYING, "no free background worker slot", TK_BECAUSE(NO_WORKER_SLOT));
 	return BACKOFF_FIRST_MS;
 }
 
-/* Returns the reason and the hint that the views have for a pipeline that keeps much WAL. */
+/* Returns the reason and the cause that the views have for a pipeline that keeps much WAL. */
 static TkHoldup
 explain_retained_wal(const TkPipelineEntry *entry, int index)
 {
-	TkHoldup	own = {entry->reason, entry->hint};
+	TkHoldup	own = {entry->why.reason, TK_STORED(&entry->why)};
 	TkHoldup	found;
 	TkStats    *stats;
 
 	if (entry->state == TK_STATE_STOPPED)
-		own.hint = TK_PAUSED_HINT;
-	if (own.hint[0] != '\0')
+		own.diagnosis = TK_BECAUSE(PAUSED);
+	if (entry->state == TK_STATE_STOPPED || entry->why.hint[0] != '\0')
 		return own;
 	stats = palloc(sizeof(TkStats));
 	tk_stats_read(index, stats);
 	found = tk_find_holdup(entry, stats);
-	own.hint = "It releases the WAL by itself.";
+	own.diagnosis = TK_BECAUSE(WAL_NOT_RELEASED);
 	return found.reason != NULL ? found : own;
 }
 
@@ -679,7 +677,7 @@ warn_of_retained_wal(TkPipelineEntry *shared)
 					NameStr(entry.name), database ? database : "?", tk_state_name(entry.state), megabytes),
 			 errdetail("Its replication slot \"%s\" needs all WAL from " TK_LSN " on.%s%s", slot, LSN_FORMAT_ARGS(from),
 					   cause.reason[0] ? " The pipeline says: " : "", cause.reason),
-			 errhint("%s", tk_complete_hint(cause.hint, NameStr(entry.name)))));
+			 errhint("%s", tk_make_hint(NameStr(entry.name), cause.diagnosis))));
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(caller);
 }

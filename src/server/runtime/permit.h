@@ -26,17 +26,11 @@ extern int	tk_mode;			/* TkMode */
 
 /* Why a pipeline is in the state "development" */
 #define TK_DEVELOPMENT_REASON "it was defined with transactional_kafka.mode = development, and has no replication slot"
-#define TK_DEVELOPMENT_HINT "The view kafka.produced has the records of produce(). " \
-	"With the mode send, CALL kafka.resume() starts the pipeline."
 
 /* Why a pipeline is in the state "off" */
 #define TK_MODE_OFF_REASON (tk_is_developing() ? \
 	"transactional_kafka.mode is development, but the pipeline was created to send" : \
 	"transactional_kafka.mode is off on this server")
-#define TK_MODE_OFF_HINT "On a copy of another server, CALL kafka.drop_pipeline(). " \
-	"Otherwise set transactional_kafka.mode to send, and reload."
-#define TK_OTHER_HOST_HINT "On a copy of another server, CALL kafka.drop_pipeline(). " \
-	"Otherwise SELECT kafka.alter_pipeline('{\"hosts\": [\"<this server>\", \"<its standbys>\"]}')."
 
 /* Called by _PG_init(). */
 extern void tk_define_mode_setting(void);

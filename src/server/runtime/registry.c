@@ -475,16 +475,13 @@ tk_move_state(TkPipelineEntry *entry, TkPipelineStateKind state)
 }
 
 void
-tk_note_state(TkPipelineEntry *entry, TkPipelineStateKind state, const char *reason, const char *hint)
+tk_note_state(TkPipelineEntry *entry, TkPipelineStateKind state, const char *reason, TkDiagnosis diagnosis)
 {
 	tk_move_state(entry, state);
-	if (entry->failure.lasts && (reason == NULL || reason[0] == '\0'))
-	{
-		reason = entry->failure.reason;
-		hint = entry->failure.hint;
-	}
-	tk_copy_text(entry->reason, TK_REASON_MAX, reason ? reason : "");
-	tk_copy_text(entry->hint, TK_HINT_MAX, hint ? hint : "");
+	if (entry->failure.lasts && diagnosis.cause == TK_BECAUSE_NOTHING)
+		entry->why = entry->failure.why;
+	else
+		entry->why = tk_explain(NameStr(entry->name), reason, diagnosis);
 }
 
 /* Copies the catalog's definition into an entry.  The caller holds the lock. */
@@ -518,12 +515,12 @@ apply_publication(TkPipelineEntry *entry, const TkPublication *p, bool news)
 		entry->refusal.ntopics = 0; /* and we may have the permission to write to them */
 		entry->refusal.codec = false;
 		if (entry->pid == 0 || (p->wanted && (failing || tk_state_is_sticky(entry->state))))
-			tk_note_state(entry, p->wanted ? TK_STATE_STARTING : p->state, p->reason, p->hint);
+			tk_note_state(entry, p->wanted ? TK_STATE_STARTING : p->state, p->reason, p->diagnosis);
 	}
 	else if (!p->wanted && p->state != TK_STATE_STOPPED && p->state != entry->state)
 	{
 		/* A standby learns from the catalog alone that the primary's pipeline has stopped. */
-		tk_note_state(entry, p->state, p->reason, p->hint);
+		tk_note_state(entry, p->state, p->reason, p->diagnosis);
 	}
 	if (entry->gone && !tk_has_process(entry))
 		entry->in_use = false;
@@ -839,10 +836,10 @@ tk_set_waiting(TkPipelineEntry *entry, bool waiting)
 }
 
 void
-tk_set_state(TkPipelineEntry *entry, TkPipelineStateKind state, const char *reason, const char *hint)
+tk_set_state(TkPipelineEntry *entry, TkPipelineStateKind state, const char *reason, TkDiagnosis diagnosis)
 {
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
-	tk_note_state(entry, state, reason, hint);
+	tk_note_state(entry, state, reason, diagnosis);
 	LWLockRelease(tk_shared->lock);
 	ConditionVariableBroadcast(&entry->changed);
 }

@@ -32,10 +32,9 @@
 #include "records/route.h"
 #include "server/report.h"
 #include "server/runtime/mend_request.h"
+#include "server/runtime/remedies.h"
 #include "server/runtime/stats.h"
 #include "server/runtime/verification.h"
-
-#define TK_HINT_MAX 768
 
 /* The failure that has ended a worker; see worker/failures.c */
 typedef struct TkFailure
@@ -44,8 +43,7 @@ typedef struct TkFailure
 	XLogRecPtr	lsn;			/* it is over when Kafka has the WAL up to here, … */
 	TkCopied	rows;			/* … and the snapshots up to here */
 	bool		needs_time;		/* Kafka had all that already */
-	char		reason[TK_REASON_MAX];
-	char		hint[TK_HINT_MAX];
+	TkExplanation why;
 } TkFailure;
 
 /* A transaction of any database whose end the worker has not read yet */
@@ -54,13 +52,6 @@ typedef struct TkOpenTransaction
 	TransactionId xid;			/* Invalid: none has been open for long */
 	XLogRecPtr	first_lsn;
 } TkOpenTransaction;
-
-/* What keeps consumers from reading although the pipeline runs; see worker/blockages.c */
-typedef struct TkBlockage
-{
-	char		reason[TK_REASON_MAX];	/* "" = nothing */
-	char		hint[TK_HINT_MAX];
-} TkBlockage;
 
 /* What is known from failures of decoding; see decode/retry.c */
 typedef struct TkCaution
@@ -142,9 +133,7 @@ typedef struct TkSubscriptionWatch
 {
 	TkApplyWorker worker;		/* without a subscription the database needs no regular scout */
 	int64		looked_us;
-	bool		stopped;		/* a table has the warning subscription_stopped */
-	char		reason[TK_REASON_MAX];	/* "" = no problem concerns the pipeline's tables */
-	char		hint[TK_HINT_MAX];
+	TkExplanation why;			/* no cause: no problem concerns the pipeline's tables */
 } TkSubscriptionWatch;
 
 typedef struct TkPipelineEntry
@@ -195,16 +184,15 @@ typedef struct TkPipelineEntry
 	TimestampTz caught_up_at;	/* as far as the catalog knows: Kafka had everything about then, or the pipeline
 								 * was created; 0 = it was never created here */
 	bool		slot_ready;		/* its slot exists and is durable */
-	char		reason[TK_REASON_MAX];	/* reason of a sticky state, or of the latest failure */
-	char		hint[TK_HINT_MAX];
+	TkExplanation why;			/* of a sticky state, a wait, or the latest failure */
 	int			failed_checkpoints; /* number of consecutive failed checkpoints */
 	int64		batch_limit;	/* lowest max.message.bytes of its topics so far, if librdkafka's batches must be
 								 * smaller because of it; 0 = no limit */
 	int64		outlived_checkpoint;	/* a transaction that is older than transaction_timeout; 0 = none */
 	TkFailure	failure;
 	TkOpenTransaction oldest_open;	/* the slot can't pass its first record */
-	TkBlockage	blockage;
-	TkBlockage	left_out;		/* names the tables whose changes are left out; see catalog/scout.c */
+	TkExplanation blockage;		/* what keeps consumers from reading; see worker/blockages.c */
+	char		left_out[TK_REASON_MAX];	/* names the tables whose changes are left out; see catalog/scout.c */
 	TkCaution	caution;
 	TkRefusal	refusal;
 	char		redrive_off[TK_HINT_MAX];	/* why the coordinator can't be asked; "" = it can */
@@ -335,7 +323,7 @@ typedef struct TkPublication
 	TimestampTz caught_up_at;	/* 0 = the caller doesn't know */
 	TkPipelineStateKind state;	/* state of a pipeline that shall not run: STOPPED or a sticky state */
 	const char *reason;			/* may be NULL */
-	const char *hint;
+	TkDiagnosis diagnosis;
 } TkPublication;
 
 extern TkPipelineEntry *tk_registry_publish(const TkPublication *publication);
@@ -417,11 +405,11 @@ extern void tk_set_waiting(TkPipelineEntry *entry, bool waiting);
  */
 extern void tk_move_state(TkPipelineEntry *entry, TkPipelineStateKind state);
 
-/* The same with new texts, which may be NULL.  A failure that lasts keeps its texts unless there is a new reason. */
-extern void tk_note_state(TkPipelineEntry *entry, TkPipelineStateKind state, const char *reason, const char *hint);
+/* The same with a reason, which may be NULL.  A failure that lasts stays explained unless there is a new cause. */
+extern void tk_note_state(TkPipelineEntry *entry, TkPipelineStateKind state, const char *reason, TkDiagnosis diagnosis);
 
-/* Changes an entry's state and wakes everybody who waits for that.  "reason" and "hint" may be NULL. */
-extern void tk_set_state(TkPipelineEntry *entry, TkPipelineStateKind state, const char *reason, const char *hint);
+/* Changes an entry's state and wakes everybody who waits for that.  "reason" may be NULL. */
+extern void tk_set_state(TkPipelineEntry *entry, TkPipelineStateKind state, const char *reason, TkDiagnosis diagnosis);
 
 /*
  * The application's DDL has changed the pipeline's rows in kafka.pipeline_table, and perhaps in kafka.snapshot.  The

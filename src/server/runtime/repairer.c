@@ -26,8 +26,6 @@
 /* Whoever still needs a repairer has tried again within this time. */
 #define REFUSAL_MS 30000
 
-#define NO_SLOT_HINT "Raise max_worker_processes and restart the server."
-
 /* What a repairer gets in bgw_extra */
 typedef struct Assignment
 {
@@ -71,24 +69,19 @@ tk_start_repairer(TkPipelineEntry *entry)
 		ereport(LOG,
 				(errcode(ERRCODE_CONFIGURATION_LIMIT_EXCEEDED),
 				 errmsg("auto_repair of pipeline \"%s\" waits for a free background worker slot", NameStr(entry->name)),
-				 errhint(NO_SLOT_HINT)));
+				 tk_errcause(NameStr(entry->name), TK_BECAUSE(NO_REPAIRER_SLOT))));
 	lacked_slot = !started;
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	entry->repairer_refused_us = started ? 0 : tk_now_us();
 	LWLockRelease(tk_shared->lock);
 }
 
-const TkBlockage *
-tk_explain_missing_repairer(const TkPipelineEntry *entry)
+bool
+tk_lacks_repairer(const TkPipelineEntry *entry)
 {
-	static const TkBlockage none = {"", ""};
-	static const TkBlockage no_slot = {
-		"it has no free background worker slot for automatic repairs and comparisons", NO_SLOT_HINT
-	};
 	int64		refused_us = entry->repairer_refused_us;
 
-	return refused_us != 0 && entry->repairer == 0 && tk_now_us() - refused_us < (int64) REFUSAL_MS * 1000 ?
-		&no_slot : &none;
+	return refused_us != 0 && entry->repairer == 0 && tk_now_us() - refused_us < (int64) REFUSAL_MS * 1000;
 }
 
 void

@@ -15,8 +15,8 @@ extern void tk_tend_repairer(TkPipelineEntry *entry, bool (*has_work) (void));
 /* Starts a repairer now.  It ends at once if the pipeline has another one. */
 extern void tk_start_repairer(TkPipelineEntry *entry);
 
-/* Returns what kafka.pipelines adds while no repairer can start.  Otherwise the reason is empty. */
-extern const TkBlockage *tk_explain_missing_repairer(const TkPipelineEntry *entry);
+/* Has the pipeline lately found no worker slot for a repairer? */
+extern bool tk_lacks_repairer(const TkPipelineEntry *entry);
 
 /*
  * Makes this process the only repairer of the pipeline that it was started for, and fills in the request.  Returns

@@ -28,8 +28,6 @@
 /* A subscription has stopped if so many looks have missed its worker. */
 #define MISSES_WHEN_STOPPED 2
 
-#define RELAY_HINT "SELECT state, reason, hint FROM kafka.relays says why, and what to do."
-
 typedef struct SubscriptionLook
 {
 	const char *name;
@@ -129,7 +127,7 @@ make_problem(const SubscriptionLook *s, TkWarningKind kind, const char *what)
 
 	problem->kind = kind;
 	problem->reason = psprintf("subscription \"%s\" %s", s->name, what);
-	problem->hint = RELAY_HINT;
+	problem->hint = tk_make_hint(s->name, TK_BECAUSE(SUBSCRIPTION_STOPPED));
 	problem->concerns_all = !s->has_tables;
 	(void) tk_execute(&find, &subscription, NULL, false);
 	foreach(lc, tk_result_oids())
@@ -261,7 +259,7 @@ tk_check_no_subscription_gap(const TkDefinition *d, Oid table)
  * Gives or withdraws the warnings of this kind.  problem may be NULL.  Returns whether a table has such a warning that
  * nobody has dismissed.
  */
-static bool
+static void
 show_problem(WatchCall *call, const TkSubscriptionProblem *problem, TkWarningKind kind)
 {
 	List	   *warned = NIL;
@@ -271,11 +269,9 @@ show_problem(WatchCall *call, const TkSubscriptionProblem *problem, TkWarningKin
 		warned = tk_make_oid_set(warn_of_problem(call->d, problem, find_concerned_tables(call->d, problem)));
 	foreach(lc, tk_oids_not_in_set(find_warned_tables(call->d, kind, NULL), warned))
 		tk_withdraw_warnings(call->d, lfirst_oid(lc), TK_WARNING_BIT(kind), NIL);
-	if (problem == NULL || !is_any_shown(call->d, kind, warned))
-		return false;
-	tk_copy_text(call->watch.reason, sizeof(call->watch.reason), problem->reason);
-	tk_copy_text(call->watch.hint, sizeof(call->watch.hint), problem->hint);
-	return true;
+	if (problem != NULL && is_any_shown(call->d, kind, warned))
+		call->watch.why = tk_explain(call->d->name, problem->reason, kind == TK_WARNING_SUBSCRIPTION_STOPPED ?
+									 TK_BECAUSE(SUBSCRIPTION_STOPPED) : TK_BECAUSE(SUBSCRIPTION_COPYING));
 }
 
 static bool
@@ -289,9 +285,9 @@ watch_pipeline(void *arg)
 	compare_with_last_look(subscription, &call->watch);
 	problem = find_problem(subscription);
 	updated = *call;
-	updated.watch.reason[0] = updated.watch.hint[0] = '\0';
-	updated.watch.stopped = show_problem(&updated, problem, TK_WARNING_SUBSCRIPTION_STOPPED);
-	(void) show_problem(&updated, problem, TK_WARNING_SUBSCRIPTION_COPYING);
+	memset(&updated.watch.why, 0, sizeof(updated.watch.why));
+	show_problem(&updated, problem, TK_WARNING_SUBSCRIPTION_STOPPED);
+	show_problem(&updated, problem, TK_WARNING_SUBSCRIPTION_COPYING);
 	*call = updated;
 	return true;
 }

@@ -73,6 +73,7 @@ take_over(int32 pipeline_id, Datum system_identifier)
 		"UPDATE kafka.pipeline_state SET upgraded_from = coalesce(upgraded_from, system_identifier), "
 		"stop_lsn = CASE WHEN sticky_state = 'slot_lost' AND sticky_resumes >= $6 THEN coalesce(stop_lsn, '0/1') ELSE $3 END, "
 		"system_identifier = $2::numeric, sticky_state = 'upgraded', sticky_reason = $4, sticky_hint = $5, "
+		"sticky_cause = 'upgraded', sticky_position = NULL, "
 		"sticky_since = pg_catalog.now(), sticky_resumes = $6 WHERE pipeline_id = $1",
 		6, {INT4OID, TEXTOID, LSNOID, TEXTOID, TEXTOID, INT8OID}, NULL
 	};
@@ -91,7 +92,7 @@ take_over(int32 pipeline_id, Datum system_identifier)
 	values[3] = CStringGetTextDatum(has_slot ?
 									"pg_upgrade has made this server from the one that ran the pipeline" :
 									"pg_upgrade has made this server from the one that ran the pipeline, but without its replication slot: nothing is captured before kafka.resume() returns");
-	values[4] = CStringGetTextDatum("If the old server doesn't run the pipeline any more, CALL kafka.resume() continues it here.");
+	values[4] = CStringGetTextDatum(tk_make_hint(tk_definition_by_id(pipeline_id)->name, TK_BECAUSE(UPGRADED)));
 
 	/* Nothing tells what was written to a server between two upgrades. */
 	(void) tk_execute(&twice, values, NULL, false);

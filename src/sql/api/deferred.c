@@ -142,7 +142,7 @@ tk_defer_creation(const TkDefinition *d)
 		return;
 	p->state = TK_STATE_DEVELOPMENT;
 	p->reason = TK_DEVELOPMENT_REASON;
-	p->hint = TK_DEVELOPMENT_HINT;
+	p->diagnosis = TK_BECAUSE(DEVELOPMENT);
 }
 
 void

@@ -277,7 +277,7 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 	tk_delete_foreign_state(d->pipeline_id);
 	tk_state_create(d->pipeline_id);
 	if (tk_is_developing())
-		tk_state_sticky(d, tk_state_name(TK_STATE_DEVELOPMENT), TK_DEVELOPMENT_REASON, TK_DEVELOPMENT_HINT);
+		tk_state_sticky(d, tk_state_name(TK_STATE_DEVELOPMENT), TK_DEVELOPMENT_REASON, TK_BECAUSE(DEVELOPMENT));
 	if (publication == NULL)
 		create_publications(d->pipeline_id);
 	if (publication == NULL && tk_sends_generated(d))

@@ -46,7 +46,6 @@
 #include "server/runtime/process.h"
 #include "server/runtime/shared_topics.h"
 #include "server/runtime/slot.h"
-#include "server/runtime/state_hints.h"
 #include "server/runtime/upgraded.h"
 #include "sql/api/cluster.h"
 #include "sql/api/deferred.h"
@@ -104,7 +103,7 @@ tk_may_see(Oid owner)
 
 /* advice: "" or NAME_ONE */
 static void
-report_sticky(const TkEntryCopy *s, const TkStateText *text, const char *advice)
+report_sticky(const TkEntryCopy *s, const TkExplanation *text, const char *advice)
 {
 	const char *name = NameStr(s->name);
 
@@ -117,7 +116,7 @@ report_sticky(const TkEntryCopy *s, const TkStateText *text, const char *advice)
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("pipeline \"%s\" has stopped (%s): %s", name, tk_state_name(s->state), text->reason),
-			 text->hint[0] ? errhint("%s%s", tk_complete_hint(text->hint, name), advice) : 0));
+			 text->hint[0] ? errhint("%s%s", text->hint, advice) : 0));
 }
 
 /* Sends a NOTICE for each transaction for which the creation of the slot waits, once. */
@@ -169,7 +168,7 @@ tk_await_start(TkPipelineEntry *entry, const TkDefinition *d)
 	int64		give_up = 0;
 	uint32		steps = 0;
 	TkEntryCopy s = {.entry = entry,.database = MyDatabaseId,.pipeline_id = d->pipeline_id};
-	TkStateText text;
+	TkExplanation text;
 
 	for (;;)
 	{
@@ -185,7 +184,7 @@ tk_await_start(TkPipelineEntry *entry, const TkDefinition *d)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("pipeline \"%s\" was paused or dropped meanwhile", d->name)));
-		if (s.state == TK_STATE_RUNNING && text.reason[0] && tk_is_inheriting(d->pipeline_id))
+		if (s.state == TK_STATE_RUNNING && text.cause != TK_BECAUSE_NOTHING && tk_is_inheriting(d->pipeline_id))
 			ereport(tk_choose_wait_level(d->name),
 					(errmsg("pipeline \"%s\" %s", d->name, text.reason), errhint("%s", text.hint)));
 		if (s.state == TK_STATE_RUNNING)
@@ -201,7 +200,7 @@ tk_await_start(TkPipelineEntry *entry, const TkDefinition *d)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("pipeline \"%s\" could not start: %s", d->name, text.reason),
 					 errdetail("The pipeline continues to try."),
-					 text.hint[0] ? errhint("%s", tk_complete_hint(text.hint, d->name)) :
+					 text.hint[0] ? errhint("%s", text.hint) :
 					 errhint("See the view kafka.stat_pipelines.")));
 		if (s.slot_ready && (give_up == 0 || steps != pg_atomic_read_u32(&entry->steps)))
 		{
@@ -799,7 +798,7 @@ await_visible(TkEntryCopy s, XLogRecPtr target, int64 give_up, const char *advic
 	ConditionVariablePrepareToSleep(&entry->changed);
 	for (;;)
 	{
-		TkStateText text;
+		TkExplanation text;
 		long		ms = -1;
 
 		if (!tk_refresh_copy(&s, &text))

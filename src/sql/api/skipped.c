@@ -25,7 +25,6 @@
 
 #include "server/catalog/kept_keys.h"
 #include "server/pg_compat.h"
-#include "server/runtime/state_hints.h"
 #include "server/table/relatives.h"
 #include "sql/api/functions.h"
 #include "sql/api/skipped.h"
@@ -119,28 +118,16 @@ refuse(const TkDefinition *d, const TkState *state)
 {
 	const char *hint = "See the view kafka.pipelines.";
 
-	if (state->sticky_state != NULL)
-	{
-		switch (tk_state_find(state->sticky_state))
-		{
-			case TK_STATE_FAILED:
-				hint = "Correct the cause, then CALL kafka.resume().";
-				break;
-			case TK_STATE_UPGRADED:
-				hint = "CALL kafka.resume() continues it here.";
-				break;
-			default:
-				hint = "The view kafka.pipelines has the remedy in its column hint.";
-		}
-	}
+	if (state->sticky_state != NULL && state->sticky_diagnosis.hint != NULL)
+		hint = state->sticky_diagnosis.hint;
 	else if (!d->enabled || !state->exists)
-		hint = "CALL kafka.resume() starts it.";
+		hint = tk_make_hint(d->name, state->exists ? TK_BECAUSE(PAUSED) : TK_BECAUSE(RESTORED));
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("pipeline \"%s\" has not stopped at a change that it could leave out", d->name),
 			 state->sticky_state != NULL ? errdetail("It has stopped (%s): %s", state->sticky_state, state->sticky_reason) :
 			 d->enabled && state->exists ? errdetail("It runs, or tries again by itself.") : errdetail("It is paused."),
-			 errhint("%s", tk_complete_hint(hint, d->name))));
+			 errhint("%s", hint)));
 }
 
 /* Only the worker knows the table of a single change or of a snapshot's block.  It warns when it passes them. */

@@ -26,7 +26,6 @@
 #include "server/runtime/permit.h"
 #include "server/runtime/repairer.h"
 #include "server/runtime/slot.h"
-#include "server/runtime/state_hints.h"
 #include "server/runtime/stats.h"
 #include "sql/api/development.h"
 #include "sql/api/functions.h"
@@ -98,10 +97,11 @@ put_text(Row *row, const char *value)
 	put_value(row, value != NULL ? CStringGetTextDatum(value) : (Datum) 0, value == NULL);
 }
 
+/* Until an older catalog is updated, its views call functions that lack the last columns. */
 static void
 end_row(Row *row, ReturnSetInfo *set)
 {
-	Assert(row->n == set->setDesc->natts);
+	Assert(row->n >= set->setDesc->natts);
 	tuplestore_putvalues(set->setResult, set->setDesc, row->values, row->nulls);
 	row->n = 0;
 }
@@ -139,10 +139,10 @@ return_rows(FunctionCallInfo fcinfo, AddRows add_rows)
 static TkHoldup
 explain_state(const TkPipelineEntry *e, const TkStats *stats)
 {
-	TkHoldup	own = {e->reason, e->hint};
-	TkHoldup	subscription = {e->subscriptions.reason, e->subscriptions.hint};
+	TkHoldup	own = {e->why.reason, TK_STORED(&e->why)};
+	TkHoldup	subscription = {e->subscriptions.why.reason, TK_STORED(&e->subscriptions.why)};
 	TkHoldup	found;
-	bool		silent = e->reason[0] == '\0';
+	bool		silent = e->why.cause == TK_BECAUSE_NOTHING;
 	bool		flawless = e->state == TK_STATE_RUNNING && silent;
 
 	if (e->state == TK_STATE_STOPPED && silent)
@@ -151,33 +151,52 @@ explain_state(const TkPipelineEntry *e, const TkStats *stats)
 		bool		lost = XLogRecPtrIsInvalid(kept) && !RecoveryInProgress();
 
 		own.reason = lost ? "it is paused, and has no replication slot that keeps its changes" : "it is paused";
-		own.hint = lost ? "CALL kafka.resume() starts it, or says what is lost." : TK_PAUSED_HINT;
+		own.diagnosis = lost ? TK_BECAUSE(PAUSED_WITHOUT_SLOT) : TK_BECAUSE(PAUSED);
 		return own;
 	}
-	if (flawless && e->subscriptions.stopped)
+	if (flawless && subscription.diagnosis.cause == TK_BECAUSE_SUBSCRIPTION_STOPPED)
 		return subscription;
-
-	/* On a standby each state has a reason, but only trouble has a hint. */
-	if (e->state == TK_STATE_STANDBY ? e->hint[0] != '\0' : !silent)
+	if (!silent && e->why.cause != TK_BECAUSE_STANDBY)
 		return own;
+	if (e->state == TK_STATE_STARTING)
+		own.diagnosis = TK_BECAUSE(STARTING);
 	found = tk_find_holdup(e, stats);
 	return found.reason != NULL ? found : flawless ? subscription : own;
 }
 
-/* Two alerts look for the words of these additions, and the others need their reasons too. */
+/* The reason and the hint tell of both.  The first cause stays. */
 static TkHoldup
-add_blockage(const TkPipelineEntry *e, TkHoldup text, const TkBlockage *added)
+add_holdup(const TkPipelineEntry *e, TkHoldup first, const char *reason, TkDiagnosis diagnosis)
 {
-	TkHoldup	blockage = {added->reason, added->hint};
+	TkHoldup	both = {reason, diagnosis};
+	const char *hint = tk_make_hint(NameStr(e->name), first.diagnosis);
 
-	if (e->state != TK_STATE_RUNNING || blockage.reason[0] == '\0')
-		return text;
-	if (text.reason[0] != '\0')
-	{
-		blockage.reason = psprintf("%s; %s", text.reason, blockage.reason);
-		blockage.hint = psprintf("%s%s%s", text.hint, text.hint[0] != '\0' ? " " : "", blockage.hint);
-	}
-	return blockage;
+	if (first.diagnosis.cause == TK_BECAUSE_NOTHING)
+		return both;
+	both.reason = psprintf("%s; %s", first.reason, reason);
+	both.diagnosis.cause = first.diagnosis.cause;
+	both.diagnosis.hint = psprintf("%s%s%s", hint, hint[0] != '\0' ? " " : "",
+								   tk_make_hint(NameStr(e->name), diagnosis));
+	return both;
+}
+
+/* Several things may be wrong with a pipeline that runs. */
+static TkHoldup
+explain_all(const TkPipelineEntry *e, const TkStats *stats)
+{
+	TkHoldup	all = explain_state(e, stats);
+
+	if (e->state != TK_STATE_RUNNING)
+		return all;
+	if (e->blockage.cause != TK_BECAUSE_NOTHING)
+		all = add_holdup(e, all, e->blockage.reason, TK_STORED(&e->blockage));
+	if (e->left_out[0] != '\0')
+		all = add_holdup(e, all, psprintf("changes of these tables are left out: %s", e->left_out),
+						 TK_BECAUSE(TABLES_LEFT_OUT));
+	if (tk_lacks_repairer(e))
+		all = add_holdup(e, all, "it has no free background worker slot for automatic repairs and comparisons",
+						 TK_BECAUSE(NO_REPAIRER_SLOT));
+	return all;
 }
 
 static void
@@ -186,18 +205,18 @@ put_live(Row *row, const TkPipelineEntry *entry, const TkStats *stats)
 	TkPipelineEntry *e = unconstify(TkPipelineEntry *, entry);	/* the functions that read atomic variables don't
 																 * accept const */
 	TkStats    *s = unconstify(TkStats *, stats);
-	bool		unfed = e->state == TK_STATE_RUNNING && e->reason[0] == '\0' && e->subscriptions.stopped;
-	TkHoldup	text = add_blockage(e, add_blockage(e, explain_state(e, stats), &e->blockage), &e->left_out);
+	TkHoldup	text = explain_all(e, stats);
+	bool		unfed = text.diagnosis.cause == TK_BECAUSE_SUBSCRIPTION_STOPPED;
+	bool		runs = e->state == TK_STATE_RUNNING;
 	double		transactions;
 	double		records;
 	double		bytes;
 
-	text = add_blockage(e, text, tk_explain_missing_repairer(e));
 	put_int(row, e->pipeline_id);
 	put_value(row, Int32GetDatum((int32) e->pid), e->pid == 0);
 	put_text(row, unfed ? tk_warning_name(TK_WARNING_SUBSCRIPTION_STOPPED) : tk_state_name(e->state));
 	put_text(row, text.reason);
-	put_text(row, tk_complete_hint(text.hint, NameStr(e->name)));
+	put_text(row, tk_make_hint(NameStr(e->name), text.diagnosis));
 	put_time(row, e->since);
 	put_int(row, e->failures);
 	put_lsn(row, pg_atomic_read_u64(&e->read_lsn));
@@ -222,6 +241,9 @@ put_live(Row *row, const TkPipelineEntry *entry, const TkStats *stats)
 	put_double(row, bytes);
 	put_bigint(row, (int64) pg_atomic_read_u64(&s->queued));
 	put_time(row, s->counted.reset_at);
+	put_text(row, runs ? tk_cause_name(e->blockage.cause) : NULL);
+	put_text(row, runs && e->left_out[0] != '\0' ? e->left_out : NULL);
+	put_text(row, tk_cause_name(text.diagnosis.cause));
 }
 
 static void
@@ -244,8 +266,6 @@ return_developed_rows(FunctionCallInfo fcinfo)
 	ListCell   *lc;
 
 	entry->state = TK_STATE_DEVELOPMENT;
-	strlcpy(entry->reason, TK_DEVELOPMENT_REASON, sizeof(entry->reason));
-	strlcpy(entry->hint, TK_DEVELOPMENT_HINT, sizeof(entry->hint));
 	tk_begin_set(fcinfo);
 	SPI_connect();
 	tk_begin_privileged(&saved);
@@ -257,6 +277,7 @@ return_developed_rows(FunctionCallInfo fcinfo)
 
 		entry->pipeline_id = d->pipeline_id;
 		namestrcpy(&entry->name, d->name);
+		entry->why = tk_explain(d->name, TK_DEVELOPMENT_REASON, TK_BECAUSE(DEVELOPMENT));
 		if (tk_may_see(d->owner))
 			add_live(entry, stats, (ReturnSetInfo *) fcinfo->resultinfo);
 	}

@@ -12,28 +12,24 @@ my $top = dirname(__FILE__) . '/../../..';
 my $string = qr/"(?:[^"\\\n]|\\.)*"/;
 my $parentheses = qr/(\((?:$string|[^()"]|(?-1))*\))/;
 
-# tk_complete_hint() adds the arguments of these to the hints of states and of the worker's errors.
-my $completed = qr/\bkafka\.(?:resume|skip|drop_pipeline|repair|verify|check|accept_position)\(\)/;
-
 sub join_strings { return join '', map { substr $_, 1, -1 } $_[0] =~ /$string/g; }
 
 # Most hints that go through no errhint() begin as a sentence, or are a statement. Other messages begin in lower case.
 sub list_faults_of_statement
 {
-	my ($code, $in_worker) = @_;
+	my ($code) = @_;
 	my @faults = grep { /^it deletes/ } list_faults(join_strings($code));
 
 	$code =~ s/\b(?:errmsg\w*|\w*errdetail\w*|DefineCustom\w+)$parentheses//g;
 	while ($code =~ s/\berrhint$parentheses//)
 	{
 		my $hint = $1;
-		my $is_completed = $hint =~ /tk_complete_hint/ || ($in_worker && $code =~ /ereport\(ERROR/);
 
-		push @faults, grep { !$is_completed || !/$completed/ } list_faults(join_strings($hint));
+		push @faults, list_faults(join_strings($hint));
 	}
 	foreach my $text (map { join_strings($_) } $code =~ /(?:$string[\s\\]*)+/g)
 	{
-		push @faults, grep { !/$completed/ } list_faults($text) if $text =~ /^[A-Z].*[.;)]$/;
+		push @faults, list_faults($text) if $text =~ /^[A-Z].*[.;)]$/;
 	}
 	return @faults;
 }
@@ -43,7 +39,7 @@ find({ no_chdir => 1, wanted => sub {
 	return unless /\.[ch]$/;
 	my $file = s{.*/src/}{}r;
 
-	push @in_source, map { "$file: $_" } map { list_faults_of_statement($_, scalar $file =~ /^(?:worker|protocol)/) }
+	push @in_source, map { "$file: $_" } map { list_faults_of_statement($_) }
 	  split /;\n/, slurp_file($_) =~ s{/\*.*?\*/}{}gsr;
 } }, "$top/src");
 is(join("\n", @in_source), '', 'the texts in src');
