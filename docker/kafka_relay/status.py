@@ -17,11 +17,13 @@ from .unmatched import review_pipeline_excludes, review_rules, review_source_exc
 
 LISTS = "pipelines", "tables", "copies", "snapshots", "warnings", "unmatched_excludes", "unmatched_rules"
 
-READ_RELAY = "SELECT relay AS name, state, reason, hint, lag_seconds, source_retained_wal_bytes FROM kafka.relays"
+READ_RELAY = """
+SELECT relay AS name, state, cause, reason, hint, lag_seconds, source_retained_wal_bytes FROM kafka.relays"""
 
 LIST_PIPELINES = """
-SELECT pipeline AS name, p.state, p.reason, p.hint, NOT enabled AS paused, pipeline = ANY (%s::text[]) AS in_settings,
-    extract(epoch FROM lag_time) AS lag_seconds, retained_wal_bytes, records_per_second
+SELECT pipeline AS name, p.state, p.cause, p.reason, p.hint, NOT enabled AS paused,
+    pipeline = ANY (%s::text[]) AS in_settings, extract(epoch FROM lag_time) AS lag_seconds,
+    retained_wal_bytes, records_per_second
 FROM kafka.pipelines p LEFT JOIN kafka.stat_pipelines USING (pipeline) ORDER BY 1"""
 
 LIST_COPIES = """

@@ -43,6 +43,7 @@ like(pipeline_field($node, 'outdated', q(reason || '|' || hint)),
 	qr/has version 0\.9, and its update to .* has failed: .*lock timeout\|End the transactions/, 'the state says why');
 is(query($node, q(SELECT string_agg(state, ' ' ORDER BY pipeline) FROM kafka.metrics)),
 	'retrying stopped', 'exporters see it, and a paused pipeline stays so');
+is(pipeline_field($node, 'outdated', 'cause'), 'catalog_update_fails', 'the state has its cause');
 my $positions = query($node, $slots);
 
 query($node, <<'SQL');
@@ -93,6 +94,7 @@ $node->wait_for_catchup($standby);
 $standby->restart;
 wait_until { pipeline_field($standby, 'outdated', 'reason') =~ /version 0\.9, and this standby's library/ }
 'the standby to find the older catalog';
+is(pipeline_field($standby, 'outdated', 'cause'), 'libraries_differ', 'the state of the standby has its cause');
 is(query($standby, 'SELECT count(*) FROM pg_replication_slots'), 1, 'the standby keeps its slot');
 
 #

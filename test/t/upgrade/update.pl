@@ -114,6 +114,48 @@ query($node, 'CREATE SCHEMA aside; ALTER FUNCTION kafka.trap SET SCHEMA aside; A
 unlike(query($node, q(SELECT pg_get_viewdef('kafka.checkpoints')), database => 'squatted'), qr/OPERATOR/, 'after the way out no view uses it any more');
 
 #
+# Version 1 has stored states, warnings and obstacles only as texts.
+#
+query($node, 'CREATE DATABASE worded');
+query($node, <<"SQL", database => 'worded');
+$create; $update TO '1.7';
+REVOKE ALL ON FUNCTION kafka.live() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION kafka.live() TO app;
+INSERT INTO kafka.pipeline (name, owner, server, server_oid)
+SELECT 'p' || i, 'keeper', 'kafka', 0 FROM generate_series(1, 4) i;
+INSERT INTO kafka.pipeline_state (pipeline_id, system_identifier, database_oid, uuid, stop_lsn, sticky_state,
+	sticky_reason, sticky_hint, sticky_resumes)
+SELECT id, system_identifier, d.oid, gen_random_uuid(), '1/10000000', state, 'why', hint, 0
+FROM pg_control_system(), pg_database d, (VALUES
+	(1, 'failed', 'Create the topic, then CALL kafka.resume().'),
+	(2, 'slot_lost', 'CALL kafka.accept_position() goes on; then CALL kafka.repair() fixes the topics.'),
+	(3, 'diverged', 'CALL kafka.accept_position(''p3'', ''2/20000000'') goes on.'),
+	(4, 'fenced', 'On a copy, CALL kafka.drop_pipeline().')) s (id, state, hint)
+WHERE datname = 'worded';
+INSERT INTO kafka.warning (pipeline_id, "table", kind, member, topic, reason, hint, since, latest, lsn, dismissed)
+SELECT 1, 0, kind, 0, 't', reason, hint, now(), now(), '0/0', false FROM (VALUES
+	('not_sent', 'the key of table t needs column "c", so its updates and deletes are not sent', ''),
+	('redefined', 'table t has another format', 'Another format needs new subjects, so keep the old one.'),
+	('truncated', 'table t was truncated', 'Repair it.')) w (kind, reason, hint);
+$update;
+SQL
+is(query($node, 'SELECT cause, hint FROM kafka.pipelines ORDER BY pipeline', database => 'worded') . "\n", <<'ROWS',
+lasting_error|Create the topic, then CALL kafka.resume('p1').
+slot_gone|CALL kafka.accept_position('p2', '1/10000000') goes on; then CALL kafka.repair('p2') fixes the topics.
+kafka_differs|CALL kafka.accept_position('p3', '2/20000000') goes on.
+clone|On a copy, CALL kafka.drop_pipeline('p4').
+ROWS
+	'a stored state gets a cause, and its hint the arguments');
+is( query($node, q(SELECT array_agg(sticky_position ORDER BY pipeline_id) FROM kafka.pipeline_state),
+		database => 'worded'),
+	'{NULL,1/10000000,2/20000000,NULL}', 'a stored gap gets the position of its hint');
+is(query($node, 'SELECT array_agg(traits ORDER BY kind) FROM kafka.warning', database => 'worded'),
+	'{5,32,0}', 'a stored warning gets its traits');
+is( query($node, q(SELECT has_function_privilege('app', 'kafka.live()', 'EXECUTE'),
+		has_function_privilege('keeper', 'kafka.live()', 'EXECUTE')), database => 'worded'),
+	't|f', 'a function that gets more columns keeps its privileges');
+
+#
 # The update beside a transaction that reads two of the tables and views, as exporters do
 #
 my $busy = start_server('busy');

@@ -21,7 +21,7 @@ follow_state_hint($node, 'commands', 'failed',
 
 query($node, q(INSERT INTO t SELECT 1, string_agg(md5(g::text), '') FROM generate_series(1, 3000) g));
 wait_for_state($node, 'commands', 'failed');
-my ($arguments) = query($node, 'SELECT hint FROM kafka.pipelines') =~ /run kafka-configs\.sh (.*) and then/;
+my ($arguments) = query($node, 'SELECT hint FROM kafka.pipelines') =~ /^Run kafka-configs\.sh (.*) to raise/;
 is($arguments,
 	'--bootstrap-server ' . broker() . ' --alter --topic commands.public.t --add-config max.message.bytes=1048576',
 	'the hint for a large record has the command');
