@@ -13,14 +13,14 @@ import yaml
 from kafka_relay import sql_hints
 from kafka_relay.commands import CommandLine
 from kafka_relay.findings import to_json
-from kafka_relay.state_remedies import OF_COPY, OF_PIPELINE, OF_RELAY, Copy, Pipeline, Relay
+from kafka_relay.state_remedies import OF_COPY, Copy, make_step
 from kafka_relay.status_text import StatusText
 from kafka_relay.steps import format_steps, run_sql, write
 from kafka_relay.warning_remedies import REMEDIES, Warned, choose_remedy
 
 TOP = Path(__file__).resolve().parents[3]
 ODD = 'public."it\'s $(a) `b` ${C} !d \\ ""e"""'
-WORKS = "running", "copying", "standby", "streaming", "comparing"
+WORKS = "copying", "streaming", "comparing"
 
 
 def read(path):
@@ -64,21 +64,15 @@ class RemediesTest(unittest.TestCase):
             Warned, "shop", kind, 1, ODD, "Use ALTER TABLE at the source.", remedy=[None, *names], key=[None, ["id"]],
             topic=["t"], is_sent=[True, False], options=[{}, {"route": "outbox"}])])
 
-    def test_each_state_has_a_remedy(self):
-        in_c = set(re.findall(r'\[TK_STATE_\w+\] = "(\w+)"', read("src/server/runtime/registry.c")))
-        self.assertEqual(set(OF_PIPELINE), in_c | list_documented("States"))
-        in_c = {state for path in TOP.glob("src/relay/**/*.c")
-                for state in re.findall(r'tk_show_relay_state\([\w.]+, "(\w+)"', path.read_text())}
-        self.assertEqual(set(OF_RELAY), in_c | list_documented("States of a relay"))
+    def test_each_subcommand_of_a_cause_parses(self):
+        """monitoring/causes.pl checks the statements and the settings."""
+        string = r'"(?:[^"\\]|\\.)*"'
+        commands = re.findall(rf'\bRUN\((?:text|(?:{string}[\s\\]*)+),[\s\\]*"([^"]*)"\)', read("src/server/cause_list.h"))
+        self.assertLessEqual({"resume $name", "prepare $role", "finish-upgrade"}, set(commands))
+        self.check([[make_step("Do", re.sub(r"\$\w+", "shop", each).split(), None, None)] for each in commands])
+
+    def test_each_state_of_a_copy_has_a_remedy(self):
         self.assertEqual(set(OF_COPY), list_documented("States of a copy"))
-        both = True, False
-        for state, remedy in OF_PIPELINE.items():
-            self.check([remedy(each) for each in vary(
-                Pipeline, "shop", state, is_restored=both, is_paused=both, is_doubted_heir=both, awaits_offset=both,
-                differs_from_lost=both, can_skip=both, confirms_kafka=both, position=[None, "0/1"])], state in WORKS)
-        for state, remedy in OF_RELAY.items():
-            self.check([remedy(each) for each in vary(Relay, "shop", state, is_released=both, role=[None, "a b"],
-                                                      has_uncopied=both)], state in WORKS)
         for state, remedy in OF_COPY.items():
             self.check([remedy(Copy(state))], state in WORKS)
 
