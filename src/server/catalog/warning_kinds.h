@@ -113,10 +113,7 @@ typedef enum TkWarningTrait
 	TK_TRAIT_KEYLESS_HINT = 64	/* a key would allow a simpler one */
 } TkWarningTrait;
 
-/*
- * Before version 1.8 the catalog has no column for the traits, and tk_load_traits() goes by these words.  They must
- * not change while the library works on such catalogs.
- */
+/* Words of the reasons and hints that have these traits */
 #define TK_HIDDEN_KEY "the key of table "
 #define TK_BY_TABLE_RULE "table_rules gives it the options"
 #define TK_IDENTITY_HINT "If it can't get a primary key, use "

@@ -60,7 +60,7 @@ static const LackingRequest requests[] = {
 		TK_LACKS_TOPIC_IDS,
 		{
 			"request Metadata", TK_CHECK_OK, "the brokers lack version 10, which has the ids of topics",
-			"A pipeline may not notice that a topic was deleted and created again. Call kafka.repair() if you do that."
+			"A pipeline may not notice that a topic was deleted and created again. Repair the topic if you do that."
 		}
 	},
 	{

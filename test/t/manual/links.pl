@@ -55,7 +55,7 @@ cmp_ok(sum(map { -s } 'README.md', 'doc/concepts.md') + max(map { -s } glob 'doc
 	'<=', 30_000, 'the README, the larger tutorial and the concepts have at most 30 kB');
 
 # The runbook quotes messages, with "…" for what varies.
-my $sources = join '', map { read_file($_) =~ s/\\"/"/gr } glob 'src/*/*.c src/*/*/*.c';
+my $sources = join '', map { read_file($_) =~ s/\\"/"/gr } glob 'src/*/*.[ch] src/*/*/*.[ch]';
 my @quoted = map { split /…/ } read_file('doc/runbook.md') =~ /^> (.*)/mg;
 is(join('|', grep { index($sources, s/^ | $//gr) < 0 } @quoted), '', 'the messages in the runbook exist');
 

@@ -89,7 +89,7 @@ SQL
 		foreach my $column (@columns)
 		{
 			is($column->{description}, $comments{ $column->{name} }, "$name: $column->{name} is described as in the view")
-			  if $query->{query} =~ /FROM kafka\.metrics\s*$/ && $column->{name} !~ /^(info|blocked)$/;
+			  if $query->{query} =~ /FROM kafka\.metrics\s*$/ && $column->{name} !~ /^(info|blocked|tables|left_out)$/;
 			isnt($column->{description} // '', '', "$name: $column->{name} has a description");
 			is($column->{usage}, $column->{name} =~ /_total$/ ? 'COUNTER' : 'GAUGE', "$name: $column->{name} is named as its type demands")
 			  if $column->{usage} ne 'LABEL';
@@ -97,7 +97,9 @@ SQL
 	}
 	query($node, 'UPDATE kafka.relay_table SET doubt = NULL, retry_at = NULL');
 	my ($all) = grep { $_->{name} eq 'transactional_kafka' } exporter_queries();
-	is_deeply([ sort map { $_->{name} } @{ $all->{columns} } ], [ sort grep { !/^(state|reason|hint)$/ } keys %comments ], 'no number of the view is left out');
+	is_deeply([ sort map { $_->{name} } @{ $all->{columns} } ],
+		[ sort grep { !/^(state|cause|reason|hint|blocked_by|left_out_tables)$/ } keys %comments ],
+		'no number of the view is left out');
 
 	my ($open) = grep { $_->{name} eq 'transactional_kafka_open' } exporter_queries();
 	is(as_exporter($node, $open->{query}), 'postgres|counted|false|0|0', 'Kafka is asked for open transactions');
