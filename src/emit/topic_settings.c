@@ -29,12 +29,11 @@ survey_settings(TkTopicSurvey *topics, int n, TkKafkaError *error)
 		rpc = tk_rpc_create(tk_pipeline->conf, NULL);
 	if (rpc == NULL)
 		return error->status = TK_KAFKA_FATAL;
-	if (tk_survey_reading_config(rpc, topics, n, &patience, error) != TK_KAFKA_OK ||
-		tk_survey_max_batch(rpc, topics, n, &patience, error) != TK_KAFKA_OK)
+	if (tk_survey_reading_config(rpc, topics, n, &patience, error) != TK_KAFKA_OK)
 		return error->status;
 	for (int i = 0; i < n; i++)
 	{
-		if (topics[i].may_read_config && topics[i].cleanup == TK_CLEANUP_UNKNOWN)
+		if (topics[i].may_read_config && topics[i].settings.cleanup == TK_CLEANUP_UNKNOWN)
 		{
 			tk_sleep_briefly(PAUSE_MS);
 			return tk_fail(error, TK_KAFKA_RETRY, TK_CAUSE_OTHER, 0,
@@ -45,9 +44,9 @@ survey_settings(TkTopicSurvey *topics, int n, TkKafkaError *error)
 }
 
 TkKafkaStatus
-tk_ask_topic_limits(const char *const *topics, int n, TkTopicLimits *limits, TkKafkaError *error)
+tk_ask_topic_settings(const char *const *topics, int n, TkTopicSettings *settings, TkKafkaError *error)
 {
-	TkKafkaStatus status = tk_topic_limits(tk_current_producer(), topics, n, &tk_kafka_slice, limits, error);
+	TkKafkaStatus status = tk_topic_settings(tk_current_producer(), topics, n, &tk_kafka_slice, settings, error);
 	TkTopicSurvey *surveys;
 
 	if (status == TK_KAFKA_OK || !tk_is_unsupported(error->code))
@@ -57,10 +56,7 @@ tk_ask_topic_limits(const char *const *topics, int n, TkTopicLimits *limits, TkK
 		surveys[i].topic = topics[i];
 	status = survey_settings(surveys, n, error);
 	for (int i = 0; i < n; i++)
-	{
-		limits[i].max_batch = surveys[i].max_batch;
-		limits[i].compacted = surveys[i].cleanup == TK_CLEANUP_COMPACT;
-	}
+		settings[i] = surveys[i].settings;
 	pfree(surveys);
 	return status;
 }
@@ -79,9 +75,9 @@ tk_ask_cleanup_policy(const char *topic, char *policy, size_t size, TkKafkaError
 	if (!survey.may_read_config)
 		return tk_fail(error, TK_KAFKA_FATAL, TK_CAUSE_AUTHORIZATION, 0,
 					   "configuration of topic \"%s\" (needs the ACL DescribeConfigs on the topic)", topic);
-	if (survey.cleanup == TK_CLEANUP_DELETE)
+	if (survey.settings.cleanup == TK_CLEANUP_DELETE)
 		strlcpy(policy, "delete", size);
 	else
-		strlcpy(policy, survey.expires ? "compact,delete" : "compact", size);
+		strlcpy(policy, survey.settings.deletes ? "compact,delete" : "compact", size);
 	return TK_KAFKA_OK;
 }

@@ -9,8 +9,9 @@
 
 #include "kafka/client/kafka_producer.h"
 
-/* As tk_topic_limits() */
-extern TkKafkaStatus tk_ask_topic_limits(const char *const *topics, int n, TkTopicLimits *limits, TkKafkaError *error);
+/* As tk_topic_settings() */
+extern TkKafkaStatus tk_ask_topic_settings(const char *const *topics, int n, TkTopicSettings *settings,
+										   TkKafkaError *error);
 
 extern TkKafkaStatus tk_ask_cleanup_policy(const char *topic, char *policy, size_t size, TkKafkaError *error);
 

@@ -370,13 +370,13 @@ ask_limits(TkTopicRoute **asked, int n)
 {
 	int64		deadline = tk_now_us() + LIMITS_PATIENCE_US;
 	const char *topics[LIMITS_AT_A_TIME];
-	TkTopicLimits limits[LIMITS_AT_A_TIME];
+	TkTopicSettings limits[LIMITS_AT_A_TIME];
 	TkKafkaStatus status;
 	TkKafkaError error;
 
 	for (int i = 0; i < n; i++)
 		topics[i] = asked[i]->to.topic;
-	while ((status = tk_ask_topic_limits(topics, n, limits, &error)) == TK_KAFKA_RETRY &&
+	while ((status = tk_ask_topic_settings(topics, n, limits, &error)) == TK_KAFKA_RETRY &&
 		   tk_now_us() < deadline)
 		(void) tk_kafka_again(status, &error, PG_INT64_MAX, "reading the limits of topics");
 	tk_wait_end();
@@ -392,8 +392,8 @@ ask_limits(TkTopicRoute **asked, int n)
 		static bool said = false;
 
 		asked[i]->asked = true;
-		asked[i]->max_batch = limits[i].max_batch;
-		asked[i]->compacted = limits[i].compacted;
+		asked[i]->max_batch = (size_t) limits[i].max_batch;
+		asked[i]->compacted = limits[i].cleanup == TK_CLEANUP_COMPACT;
 		note_limit(asked[i]);
 		if (status != TK_KAFKA_OK || limits[i].max_batch > 0 || said)
 			continue;

@@ -59,7 +59,7 @@ typedef struct WrittenTopic
 	int			partitions;		/* 0: not known */
 	TkCleanup	cleanup;
 	bool		policy_was_polled;	/* by this process */
-	bool		expires;		/* the policy had "delete" then */
+	bool		expires;		/* it had a retention then */
 	bool		config_denied;	/* brokers log each refusal, so this process doesn't ask again */
 	TkTopicChange change;		/* until that is stored */
 } WrittenTopic;
@@ -183,21 +183,22 @@ note_partitions(WrittenTopic *topic, TkTopicRoute *route, int partitions)
 	note_unstored(topic);
 }
 
-/* The catalog doesn't tell "compact" from "compact,delete", so only an earlier poll shows a change between these. */
+/* The catalog doesn't tell whether a compacted topic has a retention too, so only an earlier poll shows a new one. */
 static void
 note_cleanup(WrittenTopic *topic, const TkTopicId *answer)
 {
 	bool		kept_rows = topic->cleanup == TK_CLEANUP_COMPACT &&
-	(topic->policy_was_polled ? !topic->expires : answer->cleanup == TK_CLEANUP_DELETE);
+	(topic->policy_was_polled ? !topic->expires : answer->settings.cleanup == TK_CLEANUP_DELETE);
 
-	if (answer->cleanup == TK_CLEANUP_UNKNOWN)
+	if (answer->settings.cleanup == TK_CLEANUP_UNKNOWN)
 		return;
-	topic->change.newly_compacted |= topic->cleanup == TK_CLEANUP_DELETE && answer->cleanup == TK_CLEANUP_COMPACT;
-	topic->change.newly_expires |= kept_rows && answer->expires;
-	if (answer->cleanup != topic->cleanup || topic->change.newly_expires)
+	topic->change.newly_compacted |= topic->cleanup == TK_CLEANUP_DELETE &&
+		answer->settings.cleanup == TK_CLEANUP_COMPACT;
+	topic->change.newly_expires |= kept_rows && tk_records_expire(&answer->settings);
+	if (answer->settings.cleanup != topic->cleanup || topic->change.newly_expires)
 		note_unstored(topic);
-	topic->cleanup = answer->cleanup;
-	topic->expires = answer->expires;
+	topic->cleanup = answer->settings.cleanup;
+	topic->expires = tk_records_expire(&answer->settings);
 	topic->policy_was_polled = true;
 }
 
@@ -205,14 +206,14 @@ note_cleanup(WrittenTopic *topic, const TkTopicId *answer)
 static void
 update_route(TkTopicRoute *route, const TkTopicId *answer)
 {
-	if (answer->cleanup != TK_CLEANUP_UNKNOWN)
-		route->compacted = answer->cleanup == TK_CLEANUP_COMPACT;
-	if (route->max_batch == 0 || answer->max_batch <= route->max_batch)
+	if (answer->settings.cleanup != TK_CLEANUP_UNKNOWN)
+		route->compacted = answer->settings.cleanup == TK_CLEANUP_COMPACT;
+	if (route->max_batch == 0 || (size_t) answer->settings.max_batch <= route->max_batch)
 		return;
 	ereport(LOG,
 			(errmsg("topic \"%s\" of pipeline \"%s\" has max.message.bytes %zu instead of %zu", answer->topic,
-					NameStr(tk_pipeline->entry->name), answer->max_batch, route->max_batch)));
-	route->max_batch = answer->max_batch;
+					NameStr(tk_pipeline->entry->name), (size_t) answer->settings.max_batch, route->max_batch)));
+	route->max_batch = (size_t) answer->settings.max_batch;
 	tk_pipeline->entry->refusal.oversize = 0;
 }
 
@@ -418,7 +419,7 @@ store_topic(WrittenTopic *topic)
 	if (topic->change.newly_compacted)
 		log_change(topic, "has become compacted");
 	if (topic->change.newly_expires)
-		log_change(topic, "has got \"delete\" in its cleanup.policy");
+		log_change(topic, "has got a retention");
 	memset(&topic->change, 0, sizeof(topic->change));
 	if (topic->told)
 		(void) tk_execute(&update, values, topic->cleanup == TK_CLEANUP_UNKNOWN ? "    n " : NULL, false);
@@ -499,7 +500,7 @@ take_answers(TkTopicId *ids, int n)
 	}
 	for (int i = 0; i < n; i++)
 	{
-		if (ids[i].expires && strcmp(ids[i].topic, tk_pipeline->progress_topic) == 0)
+		if (ids[i].settings.deletes && strcmp(ids[i].topic, tk_pipeline->progress_topic) == 0)
 			tk_restart("the cleanup.policy of progress topic \"%s\" has changed", ids[i].topic);
 	}
 	pfree(ids);

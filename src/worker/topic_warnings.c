@@ -104,8 +104,8 @@ warn_of_expiry(const TkSentTable *table, const char *topic)
 {
 	TkWarning	warning = {.kind = TK_WARNING_TOPIC_EXPIRES,.table = table->relid};
 
-	warning.reason = psprintf("topic \"%s\" has got \"delete\" in its cleanup.policy, so it loses the rows of table %s "
-							  "that don't change within its retention", topic, tk_qualified_name(table->relid));
+	warning.reason = psprintf("topic \"%s\" has got a retention, so it loses the rows of table %s "
+							  "that don't change within that time", topic, tk_qualified_name(table->relid));
 	warning.hint = psprintf("Run kafka-configs.sh --bootstrap-server %s --alter --topic %s "
 							"--add-config cleanup.policy=compact to keep them. "
 							"CALL kafka.repair_expired(%s, %s) sends those that are gone.",

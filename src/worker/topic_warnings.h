@@ -15,7 +15,7 @@ typedef struct TkTopicChange
 	const char *loss;			/* completes "topic t ..."; NULL: none */
 	int			had_partitions; /* 0: it has got no more */
 	bool		newly_compacted;
-	bool		newly_expires;	/* its policy was "compact", and now has "delete" */
+	bool		newly_expires;	/* it kept the last record of each key, and has got a retention */
 } TkTopicChange;
 
 /* partitions: so many it has now.  To be called in a transaction with SPI. */

@@ -1929,12 +1929,12 @@ tk_topic_create(TkProducer *p, const char *name, const TkTopicSpec *spec, const 
 }
 
 /*
- * Asks for the configurations of topics, with the entries "entry" and
- * "second", which may be NULL.  "needs" names the required ACL for an error
+ * Asks for the configurations of topics, with this entry, or if it is NULL with those of
+ * TkTopicSettings.  "needs" names the required ACL for an error
  * message.  Returns NULL, with *status and *error, on failure.
  */
 static rd_kafka_event_t *
-describe_configs(TkProducer *p, const char *const *topics, int n, const char *entry, const char *second, const char *needs,
+describe_configs(TkProducer *p, const char *const *topics, int n, const char *entry, const char *needs,
 				 const char *what, const TkDeadline *deadline, TkKafkaStatus *status, TkKafkaError *error)
 {
 	rd_kafka_ConfigResource_t **requests = calloc((size_t) n + 1, sizeof(*requests));
@@ -1953,9 +1953,8 @@ describe_configs(TkProducer *p, const char *const *topics, int n, const char *en
 		requests[made] = rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, topics[made]);
 		if (requests[made] == NULL)
 			break;
-		rd_kafka_ConfigResource_set_config(requests[made], entry, "");
-		if (second != NULL)
-			rd_kafka_ConfigResource_set_config(requests[made], second, "");
+		for (int i = 0; i < (entry != NULL ? 1 : TK_TOPIC_SETTINGS); i++)
+			rd_kafka_ConfigResource_set_config(requests[made], entry != NULL ? entry : tk_name_topic_setting(i), "");
 	}
 	if (made < n)
 		*status = tk_fail(error, TK_KAFKA_FATAL, TK_CAUSE_CONFIGURATION, RD_KAFKA_RESP_ERR__INVALID_ARG,
@@ -2026,7 +2025,7 @@ tk_topic_config(TkProducer *p, const char *name, const char *entry, const TkKafk
 	int			code;
 
 	snprintf(what, sizeof(what), "configuration of topic \"%s\"", name);
-	event = describe_configs(p, &name, 1, entry, NULL, needs, what, &deadline, &status, error);
+	event = describe_configs(p, &name, 1, entry, needs, what, &deadline, &status, error);
 	if (event == NULL)
 		return status;
 	resources = config_resources(event, &n);
@@ -2053,9 +2052,21 @@ tk_topic_config(TkProducer *p, const char *name, const char *entry, const TkKafk
 	return tk_ok(error);
 }
 
+static void
+read_settings(const rd_kafka_ConfigResource_t *resource, TkTopicSettings *settings)
+{
+	for (int i = 0; i < TK_TOPIC_SETTINGS; i++)
+	{
+		const char *name = tk_name_topic_setting(i);
+		const char *value = config_value(resource, name);
+
+		tk_note_topic_setting(settings, name, strlen(name), value, value != NULL ? strlen(value) : 0);
+	}
+}
+
 TkKafkaStatus
-tk_topic_limits(TkProducer *p, const char *const *topics, int n, const TkKafkaWait *wait, TkTopicLimits *limits,
-				TkKafkaError *error)
+tk_topic_settings(TkProducer *p, const char *const *topics, int n, const TkKafkaWait *wait, TkTopicSettings *settings,
+				  TkKafkaError *error)
 {
 	TkDeadline	deadline = tk_deadline(wait);
 	TkKafkaStatus status = TK_KAFKA_OK;
@@ -2066,8 +2077,8 @@ tk_topic_limits(TkProducer *p, const char *const *topics, int n, const TkKafkaWa
 	int			j;
 
 	for (j = 0; j < n; j++)
-		memset(&limits[j], 0, sizeof(TkTopicLimits));
-	event = describe_configs(p, topics, n, "max.message.bytes", "cleanup.policy", " (needs the ACL DescribeConfigs on the topics)",
+		memset(&settings[j], 0, sizeof(TkTopicSettings));
+	event = describe_configs(p, topics, n, NULL, " (needs the ACL DescribeConfigs on the topics)",
 							 "configuration of topics", &deadline, &status, error);
 	if (event == NULL)
 		return status;
@@ -2075,8 +2086,6 @@ tk_topic_limits(TkProducer *p, const char *const *topics, int n, const TkKafkaWa
 	for (i = 0; i < nresources; i++)
 	{
 		int			code = rd_kafka_ConfigResource_error(resources[i]);
-		const char *value = code == 0 ? config_value(resources[i], "max.message.bytes") : NULL;
-		const char *policy = code == 0 ? config_value(resources[i], "cleanup.policy") : NULL;
 
 		/* The broker that was asked may not know a new topic yet. */
 		if (tk_cause(code) == TK_CAUSE_NO_TOPIC)
@@ -2087,14 +2096,13 @@ tk_topic_limits(TkProducer *p, const char *const *topics, int n, const TkKafkaWa
 		 * The results are probably in the order of the topics, but this isn't documented.  So start there and
 		 * search.
 		 */
-		for (j = 0; j < n && value != NULL; j++)
+		for (j = 0; j < n && code == 0; j++)
 		{
 			int			at = (int) ((i + (size_t) j) % (size_t) n);
 
 			if (strcmp(rd_kafka_ConfigResource_name(resources[i]), topics[at]) != 0)
 				continue;
-			limits[at].max_batch = (size_t) strtoul(value, NULL, 10);
-			limits[at].compacted = policy != NULL && strstr(policy, "compact") != NULL;
+			read_settings(resources[i], &settings[at]);
 			break;
 		}
 	}

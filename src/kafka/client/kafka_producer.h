@@ -12,6 +12,7 @@
 
 #include "kafka/client/kafka_headers.h"
 #include "kafka/kafka_log.h"
+#include "kafka/kafka_settings.h"
 #include "kafka/wire/kafka_describer.h"
 
 typedef struct TkProducer TkProducer;
@@ -239,19 +240,9 @@ extern TkKafkaStatus tk_topics_create(TkProducer *p, TkNewTopic *topics, int n, 
 /* Asks for the creation of a topic, and neither waits for the answer nor learns it. */
 extern void tk_topic_order(TkProducer *p, const char *name, const TkTopicSpec *spec);
 
-/* What a topic accepts */
-typedef struct TkTopicLimits
-{
-	size_t		max_batch;		/* max.message.bytes; 0 = not known */
-	bool		compacted;		/* every record needs a key */
-} TkTopicLimits;
-
-/*
- * Asks for the limits of existing topics in one request.  They are 0 if we may
- * not read a topic's configuration.
- */
-extern TkKafkaStatus tk_topic_limits(TkProducer *p, const char *const *topics, int n, const TkKafkaWait *wait,
-									 TkTopicLimits *limits, TkKafkaError *error);
+/* Asks for the settings of existing topics in one request.  They are zeros if we may not read them. */
+extern TkKafkaStatus tk_topic_settings(TkProducer *p, const char *const *topics, int n, const TkKafkaWait *wait,
+									   TkTopicSettings *settings, TkKafkaError *error);
 
 /* Copies the value of one configuration entry of an existing topic. */
 extern TkKafkaStatus tk_topic_config(TkProducer *p, const char *topic, const char *entry, const TkKafkaWait *wait,

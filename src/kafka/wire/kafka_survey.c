@@ -18,8 +18,6 @@
 #define RESOURCE_TOPIC		2
 #define RESOURCE_BROKER		4
 
-#define MIN_INSYNC			"min.insync.replicas"
-
 #define END_TXN_SINCE_4_0	5
 
 /* Before version 2.1 librdkafka knows no higher versions of these requests. */
@@ -387,31 +385,38 @@ tk_survey_reading(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *w
  * Configurations
  */
 
-/* Reads one result.  *value: that of the first entry, or NULL. */
+/* A string in an answer */
+typedef struct Text
+{
+	const char *data;
+	size_t		len;
+} Text;
+
+/* Reads one result into *settings.  *first: the value of its first entry, whose data may be NULL. */
 static int
-read_configs(TkAnswer *answer, const char **name, size_t *name_len, const char **value, size_t *value_len)
+read_configs(TkAnswer *answer, Text *resource, Text *first, TkTopicSettings *settings)
 {
 	int			code = tk_get_i16(answer);
 	size_t		len;
 	int			n;
 
-	*value = NULL;
-	*value_len = 0;
+	first->data = NULL;
+	first->len = 0;
 	(void) tk_get_string(answer, &len); /* the error's message */
 	(void) tk_get_bytes(answer, 1); /* kind of resource */
-	*name = tk_get_string(answer, name_len);
+	resource->data = tk_get_string(answer, &resource->len);
 	for (n = tk_get_count(answer, 9); n > 0 && !answer->bad; n--)
 	{
-		const char *found;
+		Text		name;
+		Text		value;
 		int			synonyms;
 
-		(void) tk_get_string(answer, &len);
-		found = tk_get_string(answer, &len);
-		if (*value == NULL)
-		{
-			*value = found;
-			*value_len = len;
-		}
+		name.data = tk_get_string(answer, &name.len);
+		value.data = tk_get_string(answer, &value.len);
+		if (first->data == NULL)
+			*first = value;
+		if (code == 0)
+			tk_note_topic_setting(settings, name.data, name.len, value.data, value.len);
 		(void) tk_get_bytes(answer, 3); /* read-only, source, sensitive */
 		for (synonyms = tk_get_count(answer, 4); synonyms > 0 && !answer->bad; synonyms--)
 		{
@@ -432,16 +437,6 @@ read_configs(TkAnswer *answer, const char **name, size_t *name_len, const char *
 }
 
 static void
-write_resource(TkQuestion *q, int8_t kind, const char *name, const char *entry)
-{
-	tk_put_i8(&q->body, kind);
-	tk_question_string(q, name);
-	tk_question_count(q, 1);
-	tk_question_string(q, entry);
-	tk_question_tags(q);
-}
-
-static void
 write_no_extras(TkQuestion *q)
 {
 	tk_put_i8(&q->body, 0);		/* no synonyms */
@@ -449,123 +444,56 @@ write_no_extras(TkQuestion *q)
 		tk_put_i8(&q->body, 0); /* no documentation */
 }
 
-/* A question for one entry in the configuration of some topics */
-typedef struct TopicEntries
-{
-	Topics		asked;
-	const char *entry;
-
-	/* Gets the error code and the entry's value of each topic */
-	void		(*note) (TkTopicSurvey *topic, int code, const char *value, size_t len);
-}			TopicEntries;
-
 static void
-write_topic_entries(TkQuestion *q, const void *subject)
+write_topic_configs(TkQuestion *q, const void *subject)
 {
-	const		TopicEntries *entries = subject;
+	const Topics *asked = subject;
 
-	tk_question_count(q, entries->asked.n);
-	for (int i = 0; i < entries->asked.n; i++)
-		write_resource(q, RESOURCE_TOPIC, entries->asked.topics[i].topic, entries->entry);
+	tk_question_count(q, asked->n);
+	for (int i = 0; i < asked->n; i++)
+	{
+		tk_put_i8(&q->body, RESOURCE_TOPIC);
+		tk_question_string(q, asked->topics[i].topic);
+		tk_question_count(q, TK_TOPIC_SETTINGS);
+		for (int j = 0; j < TK_TOPIC_SETTINGS; j++)
+			tk_question_string(q, tk_name_topic_setting(j));
+		tk_question_tags(q);
+	}
 	write_no_extras(q);
 }
 
 static int
-read_topic_entries(TkAnswer *answer, void *result)
+read_topic_configs(TkAnswer *answer, void *asked)
 {
-	const		TopicEntries *entries = result;
 	int			count;
 
 	(void) tk_get_i32(answer);	/* throttle time */
 	for (count = tk_get_count(answer, 7); count > 0 && !answer->bad; count--)
 	{
-		const char *name;
-		const char *value;
-		size_t		name_len;
-		size_t		value_len;
-		int			code = read_configs(answer, &name, &name_len, &value, &value_len);
-		TkTopicSurvey *topic = find_topic(&entries->asked, name, name_len);
+		Text		name;
+		Text		first;
+		TkTopicSettings settings = {0};
+		int			code = read_configs(answer, &name, &first, &settings);
+		TkTopicSurvey *topic = find_topic(asked, name.data, name.len);
 
-		if (topic != NULL)
-			entries->note(topic, code, value, value_len);
+		if (topic == NULL)
+			continue;
+		topic->may_read_config = !is_denied(code);
+		topic->settings = settings;
 	}
 	return 0;
-}
-
-static TkKafkaStatus
-ask_for_entries(TkRpc *rpc, const char *what, TopicEntries * entries, const TkKafkaWait *wait, TkKafkaError *error)
-{
-	TkRequest	request = {
-		.api = &tk_api_describe_configs,.write = write_topic_entries,.subject = entries,
-		.read = read_topic_entries,.result = entries
-	};
-
-	return tk_call_request(rpc, what, &request, wait, error);
-}
-
-static void
-note_cleanup(TkTopicSurvey *topic, int code, const char *value, size_t len)
-{
-	char		policy[64];
-
-	topic->may_read_config = !is_denied(code);
-	tk_printable(policy, sizeof(policy), value, len);
-	topic->cleanup = code != 0 || value == NULL ? TK_CLEANUP_UNKNOWN :
-		strstr(policy, "compact") != NULL ? TK_CLEANUP_COMPACT : TK_CLEANUP_DELETE;
-	topic->expires = topic->cleanup != TK_CLEANUP_UNKNOWN && strstr(policy, "delete") != NULL;
 }
 
 TkKafkaStatus
 tk_survey_reading_config(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
 {
-	TopicEntries entries = {{topics, n}, "cleanup.policy", note_cleanup};
+	Topics		asked = {topics, n};
+	TkRequest	request = {
+		.api = &tk_api_describe_configs,.write = write_topic_configs,.subject = &asked,
+		.read = read_topic_configs,.result = &asked
+	};
 
-	return ask_for_entries(rpc, "asking for the configuration of topics", &entries, wait, error);
-}
-
-/* Returns 0 if the value is no number of replicas. */
-static int
-parse_replicas(const char *value, size_t len)
-{
-	char		digits[16];
-	long		n;
-
-	tk_printable(digits, sizeof(digits), value, len);
-	n = strtol(digits, NULL, 10);
-	return n > 0 && n <= INT16_MAX ? (int) n : 0;
-}
-
-static void
-note_min_insync(TkTopicSurvey *topic, int code, const char *value, size_t len)
-{
-	if (code == 0 && value != NULL)
-		topic->min_insync = parse_replicas(value, len);
-}
-
-/* This fills "min_insync" for the topics that exist, and tk_survey_creating() for the others. */
-TkKafkaStatus
-tk_survey_min_insync(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
-{
-	TopicEntries entries = {{topics, n}, MIN_INSYNC, note_min_insync};
-
-	return ask_for_entries(rpc, "asking for " MIN_INSYNC " of topics", &entries, wait, error);
-}
-
-static void
-note_max_batch(TkTopicSurvey *topic, int code, const char *value, size_t len)
-{
-	char		digits[16];
-
-	tk_printable(digits, sizeof(digits), value, len);
-	topic->max_batch = code == 0 && digits[0] != '-' ? strtoul(digits, NULL, 10) : 0;
-}
-
-TkKafkaStatus
-tk_survey_max_batch(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait, TkKafkaError *error)
-{
-	TopicEntries entries = {{topics, n}, "max.message.bytes", note_max_batch};
-
-	return ask_for_entries(rpc, "asking for the limits of topics", &entries, wait, error);
+	return tk_call_request(rpc, "asking for the configuration of topics", &request, wait, error);
 }
 
 typedef struct BrokerConfig
@@ -584,7 +512,11 @@ write_broker_config(TkQuestion *q, const void *subject)
 
 	snprintf(id, sizeof(id), "%d", config->broker);
 	tk_question_count(q, 1);
-	write_resource(q, RESOURCE_BROKER, id, config->entry);
+	tk_put_i8(&q->body, RESOURCE_BROKER);
+	tk_question_string(q, id);
+	tk_question_count(q, 1);
+	tk_question_string(q, config->entry);
+	tk_question_tags(q);
 	write_no_extras(q);
 }
 
@@ -592,18 +524,17 @@ static int
 read_broker_config(TkAnswer *answer, void *arg)
 {
 	const BrokerConfig *config = arg;
-	const char *name;
-	const char *found;
-	size_t		name_len;
-	size_t		len;
+	Text		name;
+	Text		value;
+	TkTopicSettings unused = {0};
 	int			code;
 
 	(void) tk_get_i32(answer);	/* throttle time */
 	if (tk_get_count(answer, 7) != 1)
 		answer->bad = true;
-	code = read_configs(answer, &name, &name_len, &found, &len);
-	if (found != NULL)
-		tk_printable(config->value, config->size, found, len);
+	code = read_configs(answer, &name, &value, &unused);
+	if (value.data != NULL)
+		tk_printable(config->value, config->size, value.data, value.len);
 	return code;
 }
 
@@ -688,12 +619,10 @@ tk_survey_replicas(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *
  * New topics
  */
 
-/* Reads the configuration that a new topic would have, and returns its min.insync.replicas.  The array may be null. */
-static int
-read_new_configs(TkAnswer *answer)
+/* Reads the configuration that a new topic would have.  The array may be null. */
+static void
+read_new_configs(TkAnswer *answer, TkTopicSettings *settings)
 {
-	int			min_insync = 0;
-
 	for (int count = tk_get_nullable_count(answer, 6); count > 0 && !answer->bad; count--)
 	{
 		size_t		name_len;
@@ -701,12 +630,10 @@ read_new_configs(TkAnswer *answer)
 		const char *name = tk_get_string(answer, &name_len);
 		const char *value = tk_get_string(answer, &len);
 
-		if (name != NULL && value != NULL && name_len == strlen(MIN_INSYNC) && memcmp(name, MIN_INSYNC, name_len) == 0)
-			min_insync = parse_replicas(value, len);
+		tk_note_topic_setting(settings, name, name_len, value, len);
 		(void) tk_get_bytes(answer, 3); /* read-only, source, sensitive */
 		tk_skip_tags(answer);
 	}
-	return min_insync;
 }
 
 static int
@@ -724,7 +651,7 @@ read_creations(TkAnswer *answer, void *asked)
 		const char *why;
 		int			partitions = -1;
 		int			replicas = -1;
-		int			min_insync = 0;
+		TkTopicSettings settings = {0};
 
 		if (answer->dialect.version >= 7)
 			(void) tk_get_bytes(answer, TK_TOPIC_ID_SIZE);
@@ -734,7 +661,7 @@ read_creations(TkAnswer *answer, void *asked)
 		{
 			partitions = tk_get_i32(answer);
 			replicas = tk_get_i16(answer);	/* -1 without the ACL DescribeConfigs */
-			min_insync = read_new_configs(answer);
+			read_new_configs(answer, &settings);
 		}
 		tk_skip_tags(answer);
 		if (topic == NULL)
@@ -746,7 +673,7 @@ read_creations(TkAnswer *answer, void *asked)
 		if (code == 0)
 		{
 			topic->partitions = partitions > 0 ? partitions : topic->spec.partitions;
-			topic->min_insync = min_insync;
+			topic->settings = settings;
 		}
 		topic->may_create = !is_denied(code);
 		topic->refusal[0] = '\0';

@@ -67,14 +67,6 @@ extern TkSecuritySurvey tk_survey_security(const TkRpc *rpc);
 extern TkKafkaStatus tk_survey_broker_config(TkRpc *rpc, const char *entry, const TkKafkaWait *wait, char *value,
 											 size_t size, TkKafkaError *error);
 
-/* A topic's cleanup.policy */
-typedef enum TkCleanup
-{
-	TK_CLEANUP_UNKNOWN,
-	TK_CLEANUP_DELETE,
-	TK_CLEANUP_COMPACT			/* with or without "delete" */
-} TkCleanup;
-
 typedef struct TkTopicSurvey
 {
 	const char *topic;			/* these two are the caller's */
@@ -85,14 +77,11 @@ typedef struct TkTopicSurvey
 	bool		may_create;
 	bool		may_read;
 	bool		may_read_config;
-	TkCleanup	cleanup;		/* is filled together with may_read_config */
-	bool		expires;		/* likewise: the policy has "delete" */
-	size_t		max_batch;		/* its max.message.bytes; 0 = not known */
+	TkTopicSettings settings;	/* those that it has (tk_survey_reading_config) or would have (tk_survey_creating) */
 	char		refusal[256];	/* why it can't be created, if that isn't a permission; "" = it can */
 	int			refusal_code;
 	const char *refused;		/* with a refusal: the pipeline's option that has caused it, or NULL */
 	int			replicas;		/* the fewest that a partition has, or would have; 0 = not known */
-	int			min_insync;		/* its min.insync.replicas, likewise */
 	int			partitions;		/* that it has or would have; 0 or less = not known */
 } TkTopicSurvey;
 
@@ -107,9 +96,5 @@ extern TkKafkaStatus tk_survey_reading_config(TkRpc *rpc, TkTopicSurvey *topics,
 											  TkKafkaError *error);
 extern TkKafkaStatus tk_survey_replicas(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait,
 										TkKafkaError *error);
-extern TkKafkaStatus tk_survey_min_insync(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait,
-										  TkKafkaError *error);
-extern TkKafkaStatus tk_survey_max_batch(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *wait,
-										 TkKafkaError *error);
 
 #endif							/* TK_KAFKA_SURVEY_H */

@@ -81,15 +81,12 @@ ask_for_settings(const TkTopicPoll *poll, int *next, const TkKafkaWait *wait)
 		surveys[n].topic = asked[n]->topic;
 		surveys[n++].may_read_config = true;
 	}
-	if (n > 0 && (tk_survey_reading_config(poll->rpc, surveys, n, wait, NULL) != TK_KAFKA_OK ||
-				  tk_survey_max_batch(poll->rpc, surveys, n, wait, NULL) != TK_KAFKA_OK))
+	if (n > 0 && tk_survey_reading_config(poll->rpc, surveys, n, wait, NULL) != TK_KAFKA_OK)
 		return false;
 	for (int i = 0; i < n; i++)
 	{
 		asked[i]->config_denied = !surveys[i].may_read_config;
-		asked[i]->cleanup = surveys[i].cleanup;
-		asked[i]->expires = surveys[i].expires;
-		asked[i]->max_batch = surveys[i].max_batch;
+		asked[i]->settings = surveys[i].settings;
 	}
 	return true;
 }

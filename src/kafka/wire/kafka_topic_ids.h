@@ -1,7 +1,7 @@
 /*
  * kafka_topic_ids.h
- *	  Asks for what can change in a topic without our doing: its id, its number of partitions, its cleanup.policy
- *	  and its max.message.bytes.  A topic that is deleted and created again has another id.  A poll also asks where the
+ *	  Asks for what can change in a topic without our doing: its id, its number of partitions and its
+ *	  settings.  A topic that is deleted and created again has another id.  A poll also asks where the
  *	  partitions end.
  *
  * Topics have ids from Metadata 10 on, which is Kafka 2.8.  With other brokers every topic that exists gets the same
@@ -23,9 +23,7 @@ typedef struct TkTopicId
 
 	/* Only a poll asks for the settings. */
 	bool		config_denied;	/* the ACL DescribeConfigs is missing; if the caller sets this, it isn't tried */
-	TkCleanup	cleanup;
-	bool		expires;		/* the policy has "delete" */
-	size_t		max_batch;		/* 0: not told */
+	TkTopicSettings settings;
 
 	bool		is_written;		/* the caller's */
 } TkTopicId;

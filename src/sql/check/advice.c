@@ -417,12 +417,12 @@ tk_advise_on_min_insync(Oid server, const TkTopicSurvey *topics, int n)
 	{
 		const TkTopicSurvey *t = &topics[i];
 
-		if (t->min_insync <= 0 || t->replicas <= 0)
+		if (t->settings.min_insync <= 0 || t->replicas <= 0)
 			continue;
 		known++;
-		if (t->min_insync == 1)
+		if (t->settings.min_insync == 1)
 			too_few = lappend(too_few, unconstify(char *, t->topic));
-		else if (t->min_insync >= t->replicas)
+		else if (t->settings.min_insync >= t->replicas)
 			too_many = lappend(too_many, unconstify(char *, t->topic));
 	}
 	if (too_few != NIL)

@@ -648,7 +648,7 @@ look_at_topic(const Survey *s, const TkTopicSurvey *t, const char *ids, bool pro
 				"it does not exist, and the option create_topics is false",
 				progress ? "Create a topic with one partition and cleanup.policy=compact, and name it in the option progress_topic." :
 				psprintf("kafka-topics.sh --bootstrap-server %s --create --topic %s", brokers, t->topic));
-	else if (progress && t->exists && t->cleanup == TK_CLEANUP_DELETE)
+	else if (progress && t->exists && t->settings.cleanup == TK_CLEANUP_DELETE)
 		add_row(s, item, TK_CHECK_MISSING, "it is not compacted, so Kafka would delete the pipeline's position",
 				psprintf("If nothing else uses it: kafka-configs.sh --bootstrap-server %s --alter --topic %s --add-config cleanup.policy=compact",
 						 brokers, t->topic));
@@ -776,18 +776,14 @@ look_at_topics(Survey *s, const char *prefix)
 	foreach(lc, s->plan.topics)
 	{
 		((TkPlannedTopic *) lfirst(lc))->exists = topics[foreach_current_index(lc) + 1].exists;
-		((TkPlannedTopic *) lfirst(lc))->cleanup = topics[foreach_current_index(lc) + 1].cleanup;
+		((TkPlannedTopic *) lfirst(lc))->cleanup = topics[foreach_current_index(lc) + 1].settings.cleanup;
 		((TkPlannedTopic *) lfirst(lc))->partitions = topics[foreach_current_index(lc) + 1].partitions;
 	}
 	look_at_replicas(s, topics, n);
 	look_at_retention(s);
-
-	/* This only serves advice, so it comes last, and its failure is no row. */
+	add_advice(s, tk_advise_on_min_insync(s->cluster.server, topics, n));
 	tk_cluster_extend(c);
-	TK_ASK(&s->cluster, status, &error, tk_survey_min_insync(c->rpc, topics, n, &wait, &error));
-	if (status == TK_KAFKA_OK)
-		add_advice(s, tk_advise_on_min_insync(s->cluster.server, topics, n));
-	if (status == TK_KAFKA_OK && topics[n - 1].refusal_code == 0 && gives_topic_options(s))
+	if (topics[n - 1].refusal_code == 0 && gives_topic_options(s))
 		look_at_topic_options(s);
 }
 

@@ -109,7 +109,9 @@ is_compacted(const TkSentTable *table)
 		tk_cluster_close(cluster);
 	}
 	PG_END_TRY();
-	return topic.cleanup == TK_CLEANUP_UNKNOWN ? tk_is_known_as_compacted(table) : topic.cleanup == TK_CLEANUP_COMPACT;
+	if (topic.settings.cleanup == TK_CLEANUP_UNKNOWN)
+		return tk_is_known_as_compacted(table);
+	return topic.settings.cleanup == TK_CLEANUP_COMPACT;
 }
 
 bool

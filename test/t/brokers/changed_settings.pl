@@ -67,7 +67,7 @@ foreach my $policy ('compact,delete', 'delete')
 	my $compacted = q(SELECT compacted FROM kafka.written_topic WHERE topic = 'cs.public.kept');
 
 	alter_topic('cs.public.kept', 'cleanup.policy' => $policy);
-	like((wait_until { query($node, $reason) } 'a warning'), qr/^topic "cs.public.kept" has got "delete"/,
+	like((wait_until { query($node, $reason) } 'a warning'), qr/^topic "cs.public.kept" has got a retention/,
 		"a compacted topic that gets the policy $policy gives a warning");
 	query($node, q(CALL kafka.repair('cs', 'kept')));
 	isnt(query($node, $reason), '', '... which no repair settles');

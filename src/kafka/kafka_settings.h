@@ -1,0 +1,49 @@
+/*
+ * kafka_settings.h
+ *	  The settings of a topic that matter to a pipeline, as a broker tells them.
+ */
+#ifndef TK_KAFKA_SETTINGS_H
+#define TK_KAFKA_SETTINGS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* A topic's cleanup.policy */
+typedef enum TkCleanup
+{
+	TK_CLEANUP_UNKNOWN,
+	TK_CLEANUP_DELETE,
+	TK_CLEANUP_COMPACT			/* with or without "delete" */
+} TkCleanup;
+
+/* Zero stands for a setting that the broker has not told. */
+typedef struct TkTopicSettings
+{
+	TkCleanup	cleanup;
+	bool		deletes;		/* the policy has "delete" */
+	int64_t		max_batch;		/* max.message.bytes */
+	int64_t		min_insync;		/* min.insync.replicas */
+	int64_t		retention_ms;	/* negative: unlimited */
+	int64_t		retention_bytes;	/* likewise */
+	int64_t		min_lag_ms;		/* min.compaction.lag.ms */
+	int64_t		tombstone_ms;	/* delete.retention.ms */
+	int64_t		segment_ms;
+} TkTopicSettings;
+
+#define TK_TOPIC_SETTINGS 8
+
+/* Returns Kafka's name of a setting, for 0 <= i < TK_TOPIC_SETTINGS. */
+extern const char *tk_name_topic_setting(int i);
+
+/* Takes one entry of a broker's answer.  Other names, and a value of NULL, change nothing. */
+extern void tk_note_topic_setting(TkTopicSettings *settings, const char *name, size_t name_len, const char *value,
+								  size_t len);
+
+/*
+ * May retention remove the last record of a key?  With "delete" in the policy it may, unless both of its limits are
+ * off.  The answer is false if the policy is unknown.
+ */
+extern bool tk_records_expire(const TkTopicSettings *settings);
+
+#endif							/* TK_KAFKA_SETTINGS_H */
