@@ -158,6 +158,7 @@ class CommandLine:
         self.add("health", "health:check_health", "print the states, and fail unless all work",
                  "Use it as a probe for readiness, and not for liveness.", "")
         parser = self.add("status", "status:show_status", "print states, lag, tables and warnings, with their remedies",
+                          'The first line is "degraded" while a topic may differ from its table. '
                           "The text fits on the screen, and the exit code is 0 in any state.", "--all")
         add_switch(parser, "--all", "print all tables and warnings")
         add_json(parser)

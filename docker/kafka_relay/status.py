@@ -1,5 +1,7 @@
 """kafka-relay status: follows the health check with lag, tables, progress and warnings, and the remedy of each.
 
+A relay that works is only "degraded" while one of its topics may differ from its table.
+
 The text and the JSON are made from the same facts. Their names are a promise, which doc/command.md lists.
 """
 from argparse import Namespace
@@ -35,6 +37,12 @@ SELECT pipeline, "table", rows AS rows_done, 100 * blocks_done / nullif(blocks_t
     extract(epoch FROM remaining) AS remaining_seconds, waits_for
 FROM kafka.stat_progress_snapshots ORDER BY pipeline, "table"::text"""
 
+# The stale keys of archived rows are meant to stay.
+COUNT_DIFFERING = """
+SELECT count(*) FROM kafka.verification v JOIN pg_class c ON c.oid = v."table"
+WHERE missing + different > 0 OR stale > 0 AND NOT EXISTS (
+    SELECT FROM kafka.kept_keys k WHERE (k.pipeline_id, k.topic) = (v.pipeline_id, v.topic))"""
+
 
 def read_relay(session: Session) -> Facts | None:
     return next(iter(session.fetch_objects(READ_RELAY)), None)
@@ -65,15 +73,34 @@ def read_facts(session: Session) -> Facts:
     return facts
 
 
+def list_doubts(session: Session, facts: Facts) -> list[str]:
+    """Says why consumers may not have the tables, although the relay works."""
+    counts = {"warnings about topics": len(facts["warnings"]),
+              'topics in which "kafka-relay verify" has found differences': session.fetch(COUNT_DIFFERING)}
+    return [f"{what}: {count}" for what, count in counts.items() if count]
+
+
+def print_report(lines: list[str]) -> None:
+    print(*map(make_printable, lines), sep="\n", flush=True)
+
+
 def show_status(arguments: Namespace) -> None:
-    is_healthy, report = read_health()
-    if not arguments.json:
-        print(*map(make_printable, report.split("\n")), sep="\n", flush=True)
+    is_ready, report = read_health()
+    verdict, *summary = report.split("\n")
+
+    # An unhealthy server may not answer the further queries.
+    if not is_ready and not arguments.json:
+        print_report([verdict, *summary])
     with Session(read_login()) as session:
         found = read_facts(session) if session.read_version() == __version__ else {}
-    facts: Facts = {"healthy": is_healthy, "summary": report.splitlines()[1:], "file": compare_file(), "relay": None,
-                    **dict.fromkeys(LISTS, []), **found}
+        doubts = list_doubts(session, found) if found and is_ready else []
+    facts: Facts = {"healthy": is_ready and not doubts, "ready": is_ready, "summary": summary + doubts,
+                    "file": compare_file(), "relay": None, **dict.fromkeys(LISTS, []), **found}
     if arguments.json:
         print_json(facts)
-    elif found:
-        print(StatusText(facts).format_cut() if arguments.all else StatusText(facts).fit(report))
+        return
+    lines = ["degraded" if doubts else verdict, *facts["summary"]]
+    if is_ready:
+        print_report(lines)
+    if found:
+        print(StatusText(facts).format_cut() if arguments.all else StatusText(facts).fit("\n".join(lines)))

@@ -102,13 +102,15 @@ def delete_keys(w: Warned) -> list[Step]:
         return move_table(w, "No repair reaches these keys")
     if w.remedy == "accept":
         return [w.dismiss("Let consumers discard what they have from records without a key. Then dismiss the warning")]
+    if w.remedy == "accept_expired":
+        return [w.dismiss("Records have expired, so no repair finds the keys that only consumers still have. Let "
+                          "consumers delete the rows that the table lacks. Then dismiss the warning")]
     if w.remedy == "dismiss" or w.remedy is None and not (w.key and w.topic):
         return [w.dismiss("A repair needs a key and a topic that is not shared, so accept the difference")]
-    expired = ["--expired"] if w.remedy == "delete_stale_and_expired" else []
     is_automatic = w.auto_repair == "all" and (w.kind != "partition_removed" or "auto_delete" in w.options)
     return [*(store_first(w) or await_repair(is_automatic)),
             w.run("Make the topic equal to the table. This deletes the rows that only the topic has, which may be "
-                  "their only copy", "repair", "--delete-stale", *expired)]
+                  "their only copy", "repair", "--delete-stale")]
 
 
 def after(text: str, remedy: Remedy) -> Remedy:
@@ -127,6 +129,12 @@ def mend_skipped(w: Warned) -> list[Step]:
     if w.options.get("route") == "outbox":
         return [w.dismiss("Insert the missing events again at the source. Then dismiss the warning")]
     return delete_keys(w)
+
+
+def leave_topic(w: Warned) -> list[Step]:
+    if w.is_sent and w.topic:
+        return [w.dismiss(f'Let its consumers read the topic "{w.topic}". Then dismiss the warning')]
+    return [w.dismiss("The topic may have the only copy of these rows. To accept that they stay")]
 
 
 def mend_replaced(w: Warned) -> list[Step]:
@@ -223,7 +231,7 @@ REMEDIES: dict[str, Remedy] = {
     "partition_removed": delete_keys,
     "unlogged": after("After SET LOGGED at the source:", delete_keys),
     "skipped": mend_skipped,
-    "table_gone": accept("The topic may have the only copy of these rows. To accept that they stay"),
+    "table_gone": leave_topic,
     "replaced": mend_replaced,
     "redefined": delete_keys,
     "renamed": send_rows,
@@ -264,6 +272,8 @@ REMEDIES: dict[str, Remedy] = {
                              "the application keeps the present key unique, dismiss the warning"),
     "key_inexact": choose_key,
     "partition_not_sent": mend_unsent_partition,
+    "large_objects": accept("To send the contents, keep them in a column of type bytea or text at the source. If "
+                            "consumers need only the numbers, dismiss the warning"),
     "subscription_gap": lambda w: [*store_first(w), w.run("Send the rows that differ", "repair"), w.dismiss()],
     "subscription_stopped": follow_relay,
     "subscription_copying": follow_relay,

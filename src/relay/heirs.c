@@ -20,6 +20,7 @@
 #include "sql/api/arguments.h"
 #include "sql/masks/kept_hidden.h"
 #include "sql/tables/sent.h"
+#include "sql/warnings/left_topics.h"
 
 PG_FUNCTION_INFO_V1(tk_relay_warn);
 PG_FUNCTION_INFO_V1(tk_relay_keep_masks);
@@ -63,6 +64,8 @@ tk_relay_warn(PG_FUNCTION_ARGS)
 
 		if (warning.kind == TK_WARNING_PARTITION_REMOVED && (table->operations & TK_OP_DELETE) == 0)
 			continue;
+		if (warning.kind == TK_WARNING_TABLE_GONE)
+			warning = tk_describe_left_topic(d, table->relid, "");
 		warning.table = table->relid;
 		warning.reason = psprintf(reveals ? "table %s may be sent with values that should be hidden, because %s" :
 								  "table %s may differ from what Kafka has, because %s",

@@ -136,6 +136,7 @@ typedef struct TkComparison
 	int64		unkeyed_rows;	/* rows whose key the format can't encode */
 	int64		lossy_rows;		/* rows with a value that the format drops, wholly or in part */
 	char		lossy_column[NAMEDATALEN];	/* the column of the first such value */
+	const char *unsent_values;	/* why the records lack a column (unsent.c), or NULL */
 	const char *unsent_child;	/* an inheritance child whose rows no topic gets, or NULL */
 	bool		lacks_rows;		/* there is one despite the option children: its keys may look stale */
 
@@ -185,6 +186,7 @@ typedef struct TkComparison
 	int64		nitems;
 	bloom_filter *suspects;		/* the keys that this round compares; NULL: all keys */
 	int64		matching;
+	int64		placeholders;	/* rows that match only with the values of their earlier records */
 	int64		misplaced;		/* rows that match, but have a record that their DELETE would miss */
 	TkFindings	found;
 

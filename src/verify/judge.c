@@ -16,6 +16,9 @@
  * nothing can be said of a row without any record, or of a TOASTed value for which only placeholders remain.  Such rows
  * count as expired.  In a silent comparison they are either excused (excuses.c), or count as missing or different.
  *
+ * A consumer that upserts by key stores a placeholder as if it were the value.  So a row whose last record has one is
+ * different.  Only if the user has chosen placeholders do earlier records supply the value, and the row is counted.
+ *
  * After a new primary key, a consumer may apply the delete of a former key to a live row: it may take {"id":1} for the
  * row (region, id) = ('eu', 1).  So such a delete "voids" the older records of all rows, which then count as missing.
  * The topic itself thus shows that the rows must be sent again, even after a crash of the repair.
@@ -26,6 +29,7 @@
 #include "utils/memutils.h"
 
 #include "kafka/client/kafka_consumer.h"
+#include "protocol/pipeline.h"
 #include "server/catalog/warnings.h"
 #include "server/options/options.h"
 #include "server/pg_compat.h"
@@ -49,6 +53,7 @@ typedef struct Kept
 	TkItem	   *item;
 	Size		room;
 	bool		is_set;
+	bool		is_filled;		/* of a last record: an earlier one has supplied a value for its placeholder */
 	bool		before_window;	/* of a form: it was written before the window, and not deleted since */
 } Kept;
 
@@ -139,24 +144,37 @@ have_same_key(const TkItem *a, const TkItem *b)
 	return a->key_len == b->key_len && memcmp(tk_item_key(a).data, tk_item_key(b).data, a->key_len) == 0;
 }
 
+/* A silent comparison looks only for lost changes, and a repair of stale keys sends no row for its placeholder. */
+static bool
+accepts_placeholders(const TkComparison *c)
+{
+	return tk_pipeline->options->toast == TK_TOAST_PLACEHOLDER || tk_is_silent(c->request) ||
+		c->sparing == TK_SPARE_VALUES;
+}
+
 /*
- * Replaces a record's placeholders for unchanged TOASTed values by the values of the earlier record, as a consumer
- * does.  A placeholder stays if the row really contains that text.  A repair is stricter than a verification: it
- * doesn't rely on an earlier record that consumers may lack, or whose key has other bytes.
+ * Replaces a record's placeholders for unchanged TOASTed values by the values of the earlier record, as a consumer does
+ * that expects them.  Returns whether there were any.  A placeholder stays if the row really contains that text.  A
+ * repair is stricter than a verification: it doesn't rely on an earlier record that consumers may lack, or whose key
+ * has other bytes.
  */
-static void
+static bool
 fill_in_unknown(const TkComparison *c, const Key *key, TkItem *record, const Kept *earlier)
 {
 	const TkItem *row = key->row.is_set && key->row.item->kind == TK_ITEM_ROW ? key->row.item : NULL;
+	bool		is_filled = false;
 
-	if (!earlier->is_set || earlier->item->kind != TK_ITEM_RECORD ||
+	if (!accepts_placeholders(c) || !earlier->is_set || earlier->item->kind != TK_ITEM_RECORD ||
 		(c->request->repair && (c->loses_values || !have_same_key(record, earlier->item))))
-		return;
+		return false;
 	for (int i = 0; i < record->ncolumns; i++)
 	{
-		if ((record->columns[i] & TK_DIGEST_UNKNOWN) != 0 && (row == NULL || row->columns[i] != record->columns[i]))
-			record->columns[i] = earlier->item->columns[i];
+		if ((record->columns[i] & TK_DIGEST_UNKNOWN) == 0 || (row != NULL && row->columns[i] == record->columns[i]))
+			continue;
+		record->columns[i] = earlier->item->columns[i];
+		is_filled = true;
 	}
+	return is_filled;
 }
 
 /* Updates the key's live forms: a delete removes its form, and any other record replaces or adds one. */
@@ -195,7 +213,7 @@ end_partition(const TkComparison *c, Key *key)
 	}
 	if (key->last.is_set)
 	{
-		fill_in_unknown(c, key, key->newest.item, &key->last);
+		key->newest.is_filled |= fill_in_unknown(c, key, key->newest.item, &key->last);
 		key->newest_match = improve_match(key->newest_match, key->newest.item, &key->row);
 	}
 	key->last.is_set = false;
@@ -285,7 +303,7 @@ apply_record(TkComparison *c, Key *key, TkItem *record)
 		key->last_match = MATCH_ALL;
 	if (in_window && tk_carries_rows(c->request))
 		carry_change(c, key, record);
-	fill_in_unknown(c, key, record, &key->last);
+	key->last.is_filled = fill_in_unknown(c, key, record, &key->last);
 	if (in_window && (c->rows_move || c->is_carried))
 		key->is_renewed = has_all_values(record);
 	key->last_match = improve_match(in_window ? key->last_match : MATCH_NONE, record, &key->row);
@@ -406,7 +424,7 @@ classify_key(const TkComparison *c, const Key *key, const TkItem *record)
 	if (!key->is_suspect)
 		return TK_FOUND_UNSETTLED;
 	if (c->lost_records && key->row.is_set && !key->was_voided && !tk_is_silent(c->request) &&
-		(!key->newest.is_set || key->newest_match == MATCH_BUT_PLACEHOLDERS))
+		(!key->newest.is_set || (key->newest_match == MATCH_BUT_PLACEHOLDERS && accepts_placeholders(c))))
 		return TK_FOUND_EXPIRED;
 	if (key->was_written || c->truncated_in == c->round)
 		return TK_FOUND_UNSETTLED;
@@ -458,6 +476,7 @@ judge_key(Judging *judging)
 	if (row != NULL ? key->newest_match == MATCH_ALL : record == NULL && !may_have_changed_blocks(c, key))
 	{
 		c->matching += row != NULL;
+		c->placeholders += row != NULL && key->newest.is_filled;
 		c->misplaced += row != NULL && (c->warned_kinds & TK_WARNINGS_OF_MISPLACED) != 0 && is_misplaced(c, key);
 		c->repaired += row != NULL && (key->suspect_flags & TK_ITEM_WAS_LACKING) != 0;
 		c->deleted += row == NULL && (key->suspect_flags & TK_ITEM_WAS_STALE) != 0;

@@ -26,12 +26,23 @@
 #include "verify/silent.h"
 #include "verify/spared_rows.h"
 #include "verify/topic.h"
+#include "verify/unsent.h"
 
 /* May consumers still have rows that were sent without a key?  No delete removes those, but a later TRUNCATE does. */
 static bool
 has_keyless_rows(const TkComparison *c)
 {
 	return c->keyless_rows > 0 && (c->truncated_in == 0 || tk_is_later(&c->last_keyless, &c->truncated));
+}
+
+/*
+ * Returns the kinds of the table's warnings that no comparison can disprove, because records have expired.  The stale
+ * keys that such a warning tells of may be among them, and consumers that have read them still have their rows.
+ */
+static uint64
+find_kinds_of_expired_keys(const TkComparison *c)
+{
+	return c->lost_records ? c->warned_kinds & tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE) : 0;
 }
 
 /* Returns the result of the comparison with the records that the pipeline can make. */
@@ -53,12 +64,19 @@ name_match(const TkComparison *c)
 	return "equal";
 }
 
+/* May consumers differ from the table even if each row matches its records? */
+static bool
+is_incomplete(const TkComparison *c)
+{
+	return c->lossy_rows + c->placeholders > 0 || c->unsent_values != NULL || find_kinds_of_expired_keys(c) != 0;
+}
+
 static const char *
 name_result(const TkComparison *c)
 {
 	const char *match = name_match(c);
 
-	return c->lossy_rows > 0 && strcmp(match, "equal") == 0 ? "incomplete" : match;
+	return is_incomplete(c) && strcmp(match, "equal") == 0 ? "incomplete" : match;
 }
 
 /* Explains to the user why differences are left.  Returns NULL if there is nothing to say. */
@@ -121,6 +139,10 @@ explain_result(const TkComparison *c)
 	if (c->lossy_rows > 0)
 		add_reason(&reasons, psprintf(INT64_FORMAT " rows have values that consumers don't get in this format, as in "
 									  "column \"%s\"; no repair changes that", c->lossy_rows, c->lossy_column));
+	add_reason(&reasons, c->unsent_values);
+	if (c->placeholders > 0)
+		add_reason(&reasons, psprintf(INT64_FORMAT " rows have a placeholder for a TOASTed value in their last record; "
+									  "with \"toast\": \"fetch\" a repair sends them whole", c->placeholders));
 	if (c->unknown_schemas > 0)
 		add_reason(&reasons, psprintf(INT64_FORMAT " records have ids that the schema registry does not know, so "
 									  "consumers must skip them; a new topic has none", c->unknown_schemas));
@@ -185,10 +207,10 @@ replace_row(const TkComparison *c)
 
 /*
  * Gives the table's warnings of these kinds a new hint, because the comparison has shown that no repair settles them.
- * advice: what helps instead; NULL: propose a new topic.
+ * advice: what helps instead, and "remedy" is its name; NULL: propose a new topic.
  */
 static void
-replace_hints(const TkComparison *c, uint64 kinds, const char *advice)
+replace_hints(const TkComparison *c, uint64 kinds, const char *remedy, const char *advice)
 {
 	const TkDefinition *d = tk_pipeline->definition;
 	ListCell   *lc;
@@ -197,7 +219,7 @@ replace_hints(const TkComparison *c, uint64 kinds, const char *advice)
 												 TK_CELL("table", ObjectIdGetDatum(c->relid)))))
 	{
 		TkWarning	warning = {.kind = tk_find_warning_kind(tk_get_text(lfirst(lc), "kind")),.table = c->relid};
-		TkAdvice	accept = {.remedy = "accept"};
+		TkAdvice	accept = {.remedy = remedy};
 
 		if ((TK_WARNING_BIT(warning.kind) & kinds) == 0 || strcmp(tk_get_text(lfirst(lc), "topic"), c->topic) != 0 ||
 			DatumGetTimestampTz(tk_get_value(lfirst(lc), "latest")) > c->started_at)
@@ -210,14 +232,14 @@ replace_hints(const TkComparison *c, uint64 kinds, const char *advice)
 }
 
 /*
- * A verification settles warnings only if its result is "equal", apart from the values that the format loses.  A repair
- * settles those about rows and values as soon as all rows match, even if stale keys or unsent children are left.
+ * A verification settles warnings only if the topic matches, whatever is_incomplete() says.  A repair settles those
+ * about rows and values as soon as all rows match, even if stale keys or unsent children are left.
  */
 static void
 settle_warnings(const TkComparison *c)
 {
 	const int64 *keys = c->found.keys;
-	uint64		kinds = tk_verifiable_kinds() & tk_kinds_despite_spared(c);
+	uint64		kinds = tk_verifiable_kinds() & tk_kinds_despite_spared(c) & ~find_kinds_of_expired_keys(c);
 	uint64		of_keyless;
 
 	if (keys[TK_FOUND_STALE] > 0 || c->resent)
@@ -232,16 +254,33 @@ settle_warnings(const TkComparison *c)
 		return;
 	if (c->request->repair || strcmp(name_match(c), "equal") == 0)
 		tk_settle_verified(tk_pipeline->definition, c->relid, c->seen_warnings, kinds & ~of_keyless);
-	replace_hints(c, of_keyless, "All rows have come again with a key, and no delete reaches their earlier records. "
+	replace_hints(c, of_keyless, "accept",
+				  "All rows have come again with a key, and no delete reaches their earlier records. "
 				  "Let consumers discard what they have from the records without a key.");
 	if (c->found.has_lost_values)
-		replace_hints(c, TK_WARNING_BIT(TK_WARNING_VALUE_MISSING), TK_LOST_VALUES_HINT);
+		replace_hints(c, TK_WARNING_BIT(TK_WARNING_VALUE_MISSING), "accept", TK_LOST_VALUES_HINT);
 
 	/*
 	 * Only a call of kafka.repair() shows that the keys can't be deleted, because auto_repair spares more keys.
 	 */
 	if (c->request->delete_stale && !c->request->automatic && !c->resent && !c->lacks_rows)
-		replace_hints(c, tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE) & ~kinds, NULL);
+		replace_hints(c, tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE) & ~kinds, NULL, NULL);
+}
+
+/* When a repair has done all that it can about keys that may have expired, only the consumers can do the rest. */
+static void
+advise_on_expired_keys(const TkComparison *c)
+{
+	const int64 *keys = c->found.keys;
+	uint64		kinds = find_kinds_of_expired_keys(c);
+
+	if (kinds == 0 || c->no_verdict != NULL || keys[TK_FOUND_STALE] + keys[TK_FOUND_UNSETTLED] > 0)
+		return;
+	if (keys[TK_FOUND_MISSING] + keys[TK_FOUND_DIFFERENT] + keys[TK_FOUND_EXPIRED] + c->spared > 0)
+		kinds &= TK_WARNINGS_OF_KEYS_ONLY;
+	replace_hints(c, kinds, "accept_expired",
+				  "Records of the topic have expired, so no repair finds the keys that only consumers still have. "
+				  "Let consumers delete the rows that the table lacks.");
 }
 
 static void
@@ -250,6 +289,7 @@ publish_result(const TkComparison *c)
 	if (tk_publishes_table(tk_pipeline->definition, c->relid))
 		replace_row(c);
 	settle_warnings(c);
+	advise_on_expired_keys(c);
 	if (c->no_verdict == NULL && c->found.keys[TK_FOUND_STALE] + c->found.keys[TK_FOUND_UNSETTLED] == 0)
 		tk_forget_kept_keys(tk_pipeline->definition, c->relid, c->topic, c->seen_kept_keys);
 	if (c->request->automatic)
@@ -269,14 +309,28 @@ tk_store_result(const TkComparison *c)
 	PopActiveSnapshot();
 }
 
+/* The results of unsent tables have no topic, and only a request for all tables renews them. */
 void
-tk_forget_other_results(const List *relids)
+tk_renew_results_of_others(const List *published, bool of_all)
 {
 	static TkStatement forget = {
-		"DELETE FROM kafka.verification WHERE pipeline_id = $1 AND \"table\" NOT IN (SELECT pg_catalog.unnest($2))",
-		2, {INT4OID, OIDARRAYOID}, NULL
+		"DELETE FROM kafka.verification WHERE pipeline_id = $1 AND \"table\" NOT IN (SELECT pg_catalog.unnest($2)) "
+		"AND ($3 OR topic IS NOT NULL)", 3, {INT4OID, OIDARRAYOID, BOOLOID}, NULL
 	};
-	Datum		values[] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), tk_make_oid_array(relids)};
+	TkVerifyRequest request = {.pipeline_id = tk_pipeline->definition->pipeline_id};
+	Datum		values[] = {Int32GetDatum(request.pipeline_id), tk_make_oid_array(published), BoolGetDatum(of_all)};
+	ListCell   *lc;
 
 	(void) tk_execute(&forget, values, NULL, false);
+	if (!of_all)
+		return;
+	foreach(lc, tk_list_unsent_tables(published))
+	{
+		TkComparison c = {.request = &request,.relid = lfirst_oid(lc),.started_at = GetCurrentTimestamp()};
+
+		c.no_verdict = get_rel_persistence(c.relid) == RELPERSISTENCE_UNLOGGED ?
+			"the table is not sent, because it is unlogged; if that is intended, add it to the option exclude" :
+			"the table should be sent, but is not; the view kafka.warnings says why";
+		replace_row(&c);
+	}
 }

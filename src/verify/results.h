@@ -13,7 +13,10 @@
  */
 extern void tk_store_result(const TkComparison *c);
 
-/* Deletes the pipeline's results for all tables but these.  Needs SPI. */
-extern void tk_forget_other_results(const List *relids);
+/*
+ * Deletes the results of the tables that the pipeline no longer sends.  of_all: the request is for all tables, so each
+ * one that should be sent and isn't gets the result "no verdict".  Needs SPI.
+ */
+extern void tk_renew_results_of_others(const List *published, bool of_all);
 
 #endif							/* TK_RESULTS_H */

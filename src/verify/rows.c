@@ -154,7 +154,7 @@ count_lost_value(TkComparison *c, const TkChange *change)
 	/* A later round must not count a row again. */
 	if (c->round > 1 && c->lossy_rows > 0)
 		return;
-	if (tk_find_row_loss(change, &column) >= TK_LOSS_PART && c->lossy_rows++ == 0)
+	if (tk_find_row_loss(change, &column) >= TK_LOSS_LEFT_OUT && c->lossy_rows++ == 0)
 		tk_show_utf8(c->lossy_column, sizeof(c->lossy_column), change->relation->columns[column].name);
 }
 

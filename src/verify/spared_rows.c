@@ -48,20 +48,19 @@ tk_count_found(const TkComparison *c, TkFinding finding)
 }
 
 /*
- * Consumers may still have a row whose record has expired.  A new column leaves the values that they have right, but a
- * rewrite or a renamed label doesn't.  And a rewrite may have let a spared row pass the table's filter.  Spared
- * rows don't matter for a warning of stale keys, if the repair was allowed to delete those.
+ * Consumers may still have a row whose record has expired, with the values from before the migration.  Without expired
+ * records they have never got a spared row, but a rewrite may have let that row pass the table's filter.  Spared rows
+ * don't matter for a warning of stale keys, if the repair was allowed to delete those.
  */
 uint64
 tk_kinds_despite_spared(const TkComparison *c)
 {
-	uint64		always = KIND(COLUMN_ADDED) | (c->request->delete_stale ? TK_WARNINGS_OF_KEYS_ONLY : 0);
-
 	if (c->spared == 0)
 		return PG_UINT64_MAX;
 	if (c->lost_records)
-		return always;
-	return always | KIND(LABEL_RENAMED) | (c->is_filtered ? 0 : KIND(REWRITTEN) | KIND(SKIPPED));
+		return 0;
+	return KIND(COLUMN_ADDED) | KIND(LABEL_RENAMED) | (c->is_filtered ? 0 : KIND(REWRITTEN) | KIND(SKIPPED)) |
+		(c->request->delete_stale ? TK_WARNINGS_OF_KEYS_ONLY : 0);
 }
 
 const char *

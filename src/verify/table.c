@@ -49,6 +49,7 @@
 #include "verify/supplied_leaves.h"
 #include "verify/table.h"
 #include "verify/tenants.h"
+#include "verify/unsent.h"
 
 /*
  * A column may have taken over the field of a dropped column, and then have been renamed; the table then has both of
@@ -318,6 +319,19 @@ note_topic(TkComparison *c)
 		(tk_pipeline->options->toast == TK_TOAST_FETCH || may_be_compacted(c->topic));
 }
 
+static void
+note_unsent_values(TkComparison *c, const List *members)
+{
+	const char *reason;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	SPI_connect();
+	reason = tk_explain_unsent_values(c->relid, members);
+	c->unsent_values = reason != NULL ? MemoryContextStrdup(TopTransactionContext, reason) : NULL;
+	SPI_finish();
+	PopActiveSnapshot();
+}
+
 /*
  * Checks the plan of auto_repair after the snapshot was taken, so the check sees all DDL that the snapshot sees.  If a
  * partition was dropped since the plan, the attempt ends before the partition's keys are found stale.  If a relay's
@@ -365,7 +379,10 @@ tk_describe_compared_table(TkComparison *c)
 	note_warnings(c);
 	tk_tell_absent_from_null(tk_reader, (c->warned_kinds & REUSED_AND_MOVED) == REUSED_AND_MOVED);
 	if ((members = describe_table(c)) != NIL)
+	{
 		note_topic(c);
+		note_unsent_values(c, members);
+	}
 	if (members != NIL && tk_is_silent(c->request))
 		prepare_silent_comparison(c);
 	(void) tk_set_supplied_apart(c, filter_members(c, members));

@@ -91,7 +91,7 @@ plan_tables(const TkVerifyRequest *request, const List *chosen)
 			count_tables_of_topics(lfirst(lc));
 	}
 	published = tk_published_oids(tk_pipeline->definition);
-	tk_forget_other_results(published);
+	tk_renew_results_of_others(published, chosen == NIL);
 	MemoryContextSwitchTo(tk_pipeline->context);
 	foreach(lc, published)
 	{

@@ -127,7 +127,10 @@ list_topics(Subject subject, MemoryContext context)
 	};
 }
 
-/* Only the request for ids tells a missing topic from one that we may not see. */
+/*
+ * Only the request for ids tells a missing topic from one that we may not see.  A topic whose records have all expired
+ * counts as used, because consumers may still have their rows.
+ */
 static bool
 ask_kafka(const Answers *answers, int64 before_ms, int timeout_ms)
 {
@@ -150,7 +153,7 @@ ask_kafka(const Answers *answers, int64 before_ms, int timeout_ms)
 	{
 		const TkPartitionEnd *end = &ends.ends[i];
 
-		if (end->high > Max(end->low, 0))
+		if (end->high > 0)
 			answers->uses[end->topic] = TK_TOPIC_USED;
 		else if (end->high == TK_UNTOLD && answers->uses[end->topic] != TK_TOPIC_USED)
 			answers->uses[end->topic] = TK_TOPIC_UNKNOWN;

@@ -113,11 +113,9 @@ propose_rows(const Subject *s, TkAdvice *advice)
 					s->kind == TK_WARNING_REWRITTEN ? ", and all rows that the topic lacks, such as expired ones" : "");
 }
 
-/* No warning is settled while rows have expired, and after most kinds kafka.repair() sends these by itself. */
 static const char *
 propose_deletes(const Subject *s, TkAdvice *advice)
 {
-	bool		expired_too = (TK_WARNING_BIT(s->kind) & TK_WARNINGS_OF_KEYS_ONLY) != 0;
 	const char *hint;
 
 	if (!s->is_comparable)
@@ -126,11 +124,10 @@ propose_deletes(const Subject *s, TkAdvice *advice)
 		return psprintf("%s ends this warning, and leaves the topic as it is. It can't be repaired, "
 						TK_NEEDS_KEY " and a topic that is not shared.", s->dismissal);
 	}
-	advice->remedy = expired_too ? "delete_stale_and_expired" : "delete_stale";
-	hint = psprintf("%sCALL kafka.%s(%s, delete_stale => true) makes the topic equal to the table. "
+	advice->remedy = "delete_stale";
+	hint = psprintf("%sCALL kafka.repair(%s, delete_stale => true) makes the topic equal to the table. "
 					"It deletes the rows that only the topic has, which may be their only copy.",
-					s->kind == TK_WARNING_UNLOGGED ? psprintf("After SET LOGGED%s, ", s->place) : "",
-					expired_too ? "repair_expired" : "repair", s->arguments);
+					s->kind == TK_WARNING_UNLOGGED ? psprintf("After SET LOGGED%s, ", s->place) : "", s->arguments);
 	if (!s->is_compressed)
 		return hint;
 	return psprintf("%s and ALTER TABLE %s SET (timescaledb.compress = false). Then %s",

@@ -60,6 +60,7 @@ typedef enum TkRemedy
 	X(KEY_NOT_UNIQUE, "key_not_unique", TK_REMEDY_DEFINITION) \
 	X(KEY_INEXACT, "key_inexact", TK_REMEDY_DEFINITION) \
 	X(PARTITION_NOT_SENT, "partition_not_sent", TK_REMEDY_DEFINITION) \
+	X(LARGE_OBJECTS, "large_objects", TK_REMEDY_DEFINITION) \
 	X(SUBSCRIPTION_GAP, "subscription_gap", TK_REMEDY_DISMISS) \
 	X(SUBSCRIPTION_STOPPED, "subscription_stopped", TK_REMEDY_SUBSCRIPTION) \
 	X(SUBSCRIPTION_COPYING, "subscription_copying", TK_REMEDY_SUBSCRIPTION)
@@ -106,6 +107,7 @@ typedef enum TkWarningTrait
 	TK_TRAIT_OF_COLUMN = 2,		/* not_sent is about a column, and not the whole table */
 	TK_TRAIT_WITHHELD = 4,		/* the table's updates and deletes are not sent */
 	TK_TRAIT_QUOTES_RULE = 8,	/* the reason has options of table_rules, which not every role may see */
+	TK_TRAIT_LEFT_TOPIC = 1024, /* table_gone is about a former topic of a table that is still sent */
 
 	/* These three are about the hint, and go when it is replaced. */
 	TK_TRAIT_IDENTITY_HINT = 16,	/* it proposes a replica identity by the table's present indexes */

@@ -197,6 +197,19 @@ inherit_attempt(const TkRow *known, const char *column)
 	return cell;
 }
 
+static bool
+is_of_left_topic(const TkRow *row)
+{
+	return (tk_load_traits(row) & TK_TRAIT_LEFT_TOPIC) != 0;
+}
+
+/* A table may leave several topics, and each keeps its row, because another table may come to only one of them. */
+static bool
+is_of_other_left_topic(const TkRow *row, const TkWarning *warning)
+{
+	return is_of_left_topic(row) && (warning->topic == NULL || strcmp(tk_get_text(row, "topic"), warning->topic) != 0);
+}
+
 /* A row replaces the member's earlier one, so a table that is truncated every minute has only one. */
 bool
 tk_store_warning(const TkDefinition *d, const TkWarning *warning)
@@ -230,7 +243,7 @@ tk_store_warning(const TkDefinition *d, const TkWarning *warning)
 								 TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), of_member, TK_CELL("table", table), of_kind) :
 								 TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", table), of_kind, of_member)))
 		{
-			if (tk_delete_row(lfirst(lc)))
+			if (!is_of_other_left_topic(lfirst(lc), warning) && tk_delete_row(lfirst(lc)))
 				since = Min(since, DatumGetTimestampTz(tk_get_value(lfirst(lc), "since")));
 		}
 	}
@@ -409,7 +422,19 @@ tk_withdraw_warnings(const TkDefinition *d, Oid table, uint64 kinds, const List 
 	foreach(lc, rows)
 	{
 		if (DatumGetObjectId(tk_get_value(lfirst(lc), "table")) == table &&
-			(members != NIL || !is_of_hidden_key(lfirst(lc))))
+			(members != NIL || !(is_of_hidden_key(lfirst(lc)) || is_of_left_topic(lfirst(lc)))))
+			remove_row(lfirst(lc));
+	}
+}
+
+void
+tk_withdraw_left_topic(const TkDefinition *d, Oid table, const char *topic)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_find_warnings(d->pipeline_id, table, TK_WARNING_TABLE_GONE))
+	{
+		if (is_of_left_topic(lfirst(lc)) && strcmp(tk_get_text(lfirst(lc), "topic"), topic) == 0)
 			remove_row(lfirst(lc));
 	}
 }
@@ -433,11 +458,17 @@ find_rows_of_stale_keys(const TkDefinition *d, Oid table)
 	uint64		kinds = tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE);
 	bool		parent = get_rel_relkind(table) == RELKIND_PARTITIONED_TABLE || tk_may_have_children(table);
 	List	   *rows = parent ? NIL : tk_list_warnings(d, "table", table, kinds);
+	ListCell   *lc;
 
 	for (int kind = 0; parent && kind < TK_NUM_WARNING_KINDS; kind++)
 	{
 		if ((kinds & TK_WARNING_BIT(kind)) != 0)
 			rows = list_concat(rows, tk_find_warnings(d->pipeline_id, table, (TkWarningKind) kind));
+	}
+	foreach(lc, rows)
+	{
+		if (is_of_left_topic(lfirst(lc)))
+			rows = foreach_delete_current(rows, lc);
 	}
 	return rows;
 }
@@ -482,13 +513,16 @@ tk_may_follow_unsent_changes(const TkDefinition *d, const TkRow *row)
 
 /*
  * Changes that aren't sent yet go to the new topic.  If they are older than a warning, it holds there too.  But they
- * get today's format, so a warning that has no other cause than a new format ends here.
+ * get today's format, so a warning that has no other cause than a new format ends here.  table_gone stays with
+ * the topic that the table has lost.
  */
 void
 tk_settle_old_topics(const TkDefinition *d, Oid table)
 {
 	ListCell   *lc;
 
+	if (tk_find_warnings(d->pipeline_id, table, TK_WARNING_TABLE_GONE) != NIL)
+		tk_withdraw_left_topic(d, table, TextDatumGetCString(make_topic_text(d, table)));
 	foreach(lc, find_rows_of_stale_keys(d, table))
 	{
 		const TkRow *row = (const TkRow *) lfirst(lc);
@@ -497,7 +531,8 @@ tk_settle_old_topics(const TkDefinition *d, Oid table)
 		bool		has_one_cause = DatumGetTimestampTz(tk_get_value(row, "since")) ==
 		DatumGetTimestampTz(tk_get_value(row, "latest"));
 
-		if (strcmp(tk_get_text(row, "topic"), TextDatumGetCString(topic)) == 0)
+		if (strcmp(tk_get_text(row, "topic"), TextDatumGetCString(topic)) == 0 ||
+			has_kind(row, TK_WARNING_BIT(TK_WARNING_TABLE_GONE)))
 			continue;
 		if (!tk_may_follow_unsent_changes(d, row) || (is_of_second_format && has_one_cause))
 		{

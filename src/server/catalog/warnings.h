@@ -66,6 +66,9 @@ extern const char *tk_find_hint_of_stale_keys(const TkDefinition *d, Oid table);
  */
 extern void tk_withdraw_warnings(const TkDefinition *d, Oid table, uint64 kinds, const List *members);
 
+/* A table has this topic again, so the warning that "table" has left it ends.  The function above spares that one. */
+extern void tk_withdraw_left_topic(const TkDefinition *d, Oid table, const char *topic);
+
 /* Returns the rows of these kinds whose column "table" or "member" has this OID. */
 #define TK_ALL_WARNINGS PG_UINT64_MAX
 extern List *tk_list_warnings(const TkDefinition *d, const char *column, Oid relid, uint64 kinds);

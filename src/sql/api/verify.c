@@ -30,7 +30,6 @@
 #include "server/table/leaves.h"
 #include "server/table/sending.h"
 #include "sql/api/functions.h"
-#include "sql/auto_join/wanted.h"
 #include "sql/tables/checks.h"
 
 PG_FUNCTION_INFO_V1(tk_verify);
@@ -150,33 +149,6 @@ propose_repair(const char *pipeline, const TkVerifyRequest *request, int64 lacki
 	return NULL;
 }
 
-/* Returns the tables that match the option include, and have not joined. */
-static List *
-find_unsent_tables(const TkVerifyRequest *request)
-{
-	const TkDefinition *d = OidIsValid(request->table) ? NULL : tk_definition_by_id(request->pipeline_id);
-
-	return d != NULL ? tk_oids_not_in_set(tk_tables_wanted_by_patterns(d), tk_published_oids(d)) : NIL;
-}
-
-/* Adds a line about these tables to the details, which may be NULL. */
-static char *
-add_unsent_tables(char *details, const List *unsent)
-{
-	StringInfoData text;
-
-	if (unsent == NIL)
-		return details;
-	initStringInfo(&text);
-	if (details != NULL)
-		appendStringInfo(&text, "%s\n", details);
-	appendStringInfo(&text, "tables that match the option include but are not sent: %d (", list_length(unsent));
-	for (int i = 0; i < Min(list_length(unsent), NAMED_MAX); i++)
-		appendStringInfo(&text, "%s%s", i > 0 ? ", " : "", tk_qualified_name(list_nth_oid(unsent, i)));
-	appendStringInfo(&text, "%s); see the view kafka.warnings", list_length(unsent) > NAMED_MAX ? ", ..." : "");
-	return text.data;
-}
-
 /* A snapshot needs no verdict, but it would wait like a repair while a relay can't read the table. */
 static const char *
 propose_without_verdict(const TkDefinition *d, Oid table)
@@ -249,21 +221,19 @@ report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz
 	};
 	Datum		values[] = {Int32GetDatum(request->pipeline_id), TimestampTzGetDatum(since), ObjectIdGetDatum(request->table)};
 	Privileged	saved;
-	List	   *unsent;
 	int64		tables;
 	char	   *details;
 	const char *proposal;
 	const char *next_step;
 
 	tk_begin_privileged(&saved);
-	unsent = find_unsent_tables(request);
 	next_step = find_next_step(request);
 	(void) tk_execute(&summary, values, NULL, false);
 	tk_end_privileged(&saved);
 	if (request->repair && OidIsValid(request->table) && get_text(8) != NULL)
 		refuse_repair(request, pipeline, get_text(8));
-	tables = get_number(1) + list_length(unsent);
-	details = add_unsent_tables(get_text(9), unsent);
+	tables = get_number(1);
+	details = get_text(9);
 	proposal = propose_repair(pipeline, request, get_number(4), get_number(5), get_number(10));
 	proposal = proposal != NULL ? proposal : next_step;
 	ereport(tables == get_number(2) ? NOTICE : WARNING,

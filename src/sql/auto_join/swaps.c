@@ -58,6 +58,7 @@
 #include "sql/tables/selection.h"
 #include "sql/tables/sent.h"
 #include "sql/tables/table_rules.h"
+#include "sql/warnings/left_topics.h"
 #include "sql/warnings/topic_history.h"
 
 #define BY_NAME "has the name of a table that was sent"
@@ -252,10 +253,9 @@ has_sent_keys(const TkDefinition *d, const TkTouched *table)
  * Stores the table's old name.  Returns whether its topic may have keys of it; even an empty table may have stale ones.
  */
 static bool
-vacate(const TkDefinition *d, const TkTouched *table)
+vacate(const TkDefinition *d, const TkTouched *table, bool sent)
 {
 	TkVacated	vacated = {.relid = table->relid};
-	bool		sent = was_sent(d, table);
 
 	if (!sent && !has_options_to_leave(d, table))
 		return false;
@@ -267,11 +267,23 @@ vacate(const TkDefinition *d, const TkTouched *table)
 	return vacated.had_rows;
 }
 
+/*
+ * Does a renamed table leave a topic that consumers may read?  The table that replaces another in a swap had only a
+ * provisional name.
+ */
+static bool
+may_leave_topic(const TkDefinition *d, const TkTouched *table)
+{
+	return !table->dropped && tk_publishes_table(d, table->relid) && !has_option_topic(d, table->relid) &&
+		(!will_take_over(d, table->relid) || tk_find_vacated(d, table->relid)->relid == table->relid);
+}
+
 static void
 follow_departure(const TkDefinition *d, const TkTouched *table)
 {
 	bool		renamed = !tk_has_kept_name(table);
-	bool		had_rows = renamed && vacate(d, table);
+	bool		had_topic = renamed && was_sent(d, table);
+	bool		had_rows = renamed && vacate(d, table, had_topic);
 
 	if (table->dropped)
 		(void) tk_take_column_events(d, table->relid, NULL);
@@ -281,6 +293,9 @@ follow_departure(const TkDefinition *d, const TkTouched *table)
 		tk_rename_in_hints(d, table->relid, quote_qualified_identifier(table->schema, table->name));
 	if (!table->dropped && (renamed || table->partition != get_rel_relispartition(table->relid)))
 		tk_match_again(d, table);
+	if (had_topic && may_leave_topic(d, table))
+		tk_warn_of_left_topic(d, table->relid, table->schema, table->name,
+							  had_rows && !will_take_over(d, table->relid));
 	if (!had_rows)
 		return;
 	if (table->dropped || !tk_publishes_table(d, table->relid))
@@ -343,6 +358,8 @@ warn_of_replacement(const TkDefinition *d, Oid relid, const TkVacated *vacated, 
 	 (d->publication != NULL || tk_sends_any_rows(d, vacated->relid)));
 	bool		keys = had_rows && sends_deletes(d, vacated->options);
 	TkWarning	warning = {.kind = TK_WARNING_REPLACED,.table = relid,.loses_no_rows = vacated->relid == relid};
+
+	tk_withdraw_left_topic(d, vacated->relid, tk_topic_of_table(d, relid, tk_load_table_entry(d, relid)));
 
 	/* If the predecessor isn't sent any more, the new warning replaces all its warnings of stale keys. */
 	tk_withdraw_warnings(d, vacated->relid, keys && has_left(d, vacated->relid, relid) ?

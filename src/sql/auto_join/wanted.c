@@ -31,14 +31,20 @@ has_wanted_kind(const TkDefinition *d, Oid relid)
 }
 
 /* Patterns skip children that are sent as their parent, and tables that belong to an extension. */
-bool
-tk_is_wanted_by_patterns(const TkDefinition *d, Oid relid)
+static bool
+matches_patterns(const TkDefinition *d, Oid relid)
 {
 	return d->publication == NULL && d->patterns.include != NULL && relid >= FirstNormalObjectId &&
 		has_wanted_kind(d, relid) &&
-		tk_selects_table(&d->patterns, relid) && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT &&
+		tk_selects_table(&d->patterns, relid) && get_rel_persistence(relid) != RELPERSISTENCE_TEMP &&
 		!OidIsValid(tk_sending_parent(d->pipeline_id, relid)) &&
 		!OidIsValid(getExtensionOfObject(RelationRelationId, relid));
+}
+
+bool
+tk_is_wanted_by_patterns(const TkDefinition *d, Oid relid)
+{
+	return matches_patterns(d, relid) && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT;
 }
 
 List *
@@ -58,6 +64,12 @@ tk_tables_wanted_by_patterns(const TkDefinition *d)
 	if (d->publication != NULL || d->patterns.include == NULL)
 		return NIL;
 	return tk_filter_tables(d, tk_list_all_tables(), tk_is_wanted_by_patterns);
+}
+
+List *
+tk_tables_matching_patterns(const TkDefinition *d)
+{
+	return d->patterns.include != NULL ? tk_filter_tables(d, tk_list_all_tables(), matches_patterns) : NIL;
 }
 
 void

@@ -16,6 +16,9 @@ extern bool tk_is_wanted_by_patterns(const TkDefinition *d, Oid relid);
 extern List *tk_list_all_tables(void);
 extern List *tk_tables_wanted_by_patterns(const TkDefinition *d);
 
+/* Returns the latter set together with the unlogged tables that match, which can't be sent.  Needs SPI. */
+extern List *tk_tables_matching_patterns(const TkDefinition *d);
+
 /* Raise an error if a table that is to be added matches "exclude", or one that is to be removed matches "include". */
 extern void tk_check_not_excluded(const TkDefinition *d, Oid relid);
 extern void tk_check_not_included(const TkDefinition *d, Oid relid);

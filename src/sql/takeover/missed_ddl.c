@@ -36,6 +36,7 @@
 #include "sql/ddl/shapes.h"
 #include "sql/takeover/history.h"
 #include "sql/takeover/missed_ddl.h"
+#include "sql/warnings/left_topics.h"
 
 #define FORM(catalog, version) ((Form_##catalog) GETSTRUCT((HeapTuple) (version)))
 
@@ -393,20 +394,37 @@ compare_leaf(MissedDdl *missed, const TkSentTable *table, const TkRelation *shap
 }
 
 static void
+note_left_topic(MissedDdl *missed, const TkSentTable *table, const char *topic)
+{
+	TkWarning  *warning = palloc(sizeof(TkWarning));
+
+	*warning = tk_describe_left_topic(table->d, table->relid, pstrdup(topic));
+	warning->reason = psprintf("table %s was renamed after the starting point, but its old topic \"%s\" keeps its "
+							   "records and gets no more changes", tk_qualified_name(table->relid), topic);
+	if ((table->entry->ignored_warnings & TK_WARNING_BIT(warning->kind)) == 0)
+		missed->warnings = lappend(missed->warnings, warning);
+}
+
+static void
 compare_names(MissedDdl *missed, const TkSentTable *table, const char *topic)
 {
 	HeapTuple	then = find_then(missed, list_class_versions(table->relid));
 	TkTopicName former = {0};
+	Oid			successor;
 	ListCell   *lc;
 
 	if (then == NULL)
 		return;
+	successor = get_relname_relid(NameStr(FORM(pg_class, then)->relname), FORM(pg_class, then)->relnamespace);
 	(void) tk_name_table_topic(&table->d->routing.naming,
 							   tk_copy_name(find_former_schema(missed, FORM(pg_class, then)->relnamespace)),
 							   tk_copy_name(NameStr(FORM(pg_class, then)->relname)), table->entry->settings.topic,
 							   &former);
 	foreach(lc, strcmp(former.topic, topic) != 0 ? tk_sent_leaves(table) : NIL)
 		note_deed(missed, table, TK_WARNING_RENAMED, TK_OP_INSERT, lfirst_oid(lc), "it or its schema was renamed");
+	if (strcmp(former.topic, topic) != 0 && former.topic[0] != '\0' &&
+		(successor == table->relid || !OidIsValid(successor) || !tk_publishes_table(table->d, successor)))
+		note_left_topic(missed, table, former.topic);
 	if (strcmp(former.topic, topic) == 0 &&
 		!tk_is_same_tag(&former.key_tag, &tk_names_of_table(table->d, table->relid, table->entry)->key_tag))
 		note_deed(missed, table, TK_WARNING_KEY_CHANGED, TK_OP_UPDATE | TK_OP_DELETE, InvalidOid,

@@ -13,6 +13,7 @@
 
 #include "access/xact.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -91,6 +92,48 @@ review_missing_types(TkReview *review)
 	}
 }
 
+/* Is it oid, a domain over oid such as "lo", or an array of these? */
+static bool
+may_name_large_objects(Oid type)
+{
+	Oid			base = getBaseType(type);
+
+	return base == OIDOID || (base != OIDVECTOROID && type_is_array(base) && may_name_large_objects(get_element_type(base)));
+}
+
+/*
+ * Logical decoding skips pg_largeobject, so a record has only the number of a large object.  No row is read to see
+ * whether the numbers are such, because the table may get its first large object later.
+ */
+static void
+review_large_objects(TkReview *review)
+{
+	const TkSentTable *table = review->table;
+	StringInfoData names = {0};
+
+	if (review->member != review->root || table->entry->outbox)
+		return;
+	for (int i = 0; i < RelationGetNumberOfAttributes(review->root); i++)
+	{
+		Form_pg_attribute column = TupleDescAttr(RelationGetDescr(review->root), i);
+		const char *name = NameStr(column->attname);
+
+		if (column->attisdropped || !may_name_large_objects(column->atttypid) ||
+			tk_is_left_out(table->d, table->relid, name) || tk_reviewed_column(review, name)->mask != NULL)
+			continue;
+		if (names.data == NULL)
+			initStringInfo(&names);
+		appendStringInfo(&names, "%s\"%s\"", names.len > 0 ? ", " : "", name);
+	}
+	if (names.data != NULL)
+		tk_add_finding(review, TK_WARNING_LARGE_OBJECTS,
+					   psprintf("table %s may have large objects in %s, but its records have only their numbers",
+								tk_qualified_name(table->relid), names.data),
+					   psprintf("To send the contents, keep them in a column of type bytea or text%s. If consumers "
+								"need only the numbers, %s.", tk_where_to_alter(table->relid),
+								tk_propose_dismissal(table->d, TK_WARNING_LARGE_OBJECTS, table->relid)));
+}
+
 /* An outbox joins by table_rules even if its columns don't fit, so that no event is lost. */
 static void
 review_ruled_outbox(TkReview *review)
@@ -117,6 +160,7 @@ static void (*const reviewers[]) (TkReview *review) =
 		review_copy,
 		tk_review_key,
 		review_missing_types,
+		review_large_objects,
 		tk_review_partition_by,
 		tk_review_children,
 		tk_review_outbox,

@@ -90,6 +90,7 @@ my @stale_keys = (
 	{   kind => 'unlogged', create => $partitioned, provoke => 'ALTER TABLE %t_1 SET UNLOGGED; DELETE FROM %t_1',
 		ways => [ [ [ qr/After SET LOGGED/, 'ALTER TABLE %t_1 SET LOGGED' ], $repair ] ] },
 	{ kind => 'table_gone', name => 'tenant_gone', provoke => 'DROP TABLE %t', ways => [ [$dismiss] ], result => '' },
+	{ kind => 'table_gone', name => 'left_topic', provoke => 'ALTER TABLE %t RENAME TO %t_now', ways => [ [$dismiss] ] },
 	{   kind => 'replaced', @keys_ways,
 		provoke => 'SELECT kafka.remove_table(%s); DELETE FROM %t WHERE id = 1; SELECT kafka.add_table(%s)' },
 	{ kind => 'redefined', create => "$full ALTER TABLE %t ALTER v SET NOT NULL, ADD UNIQUE (v)",
@@ -152,6 +153,7 @@ my @conditions = (
 		create => "CREATE TABLE %t (id int NOT NULL UNIQUE, v interval PRIMARY KEY); $rows"
 		  . 'ALTER TABLE %t REPLICA IDENTITY FULL',
 		ways => [ [$other_key] ] },
+	{   kind => 'large_objects', create => "CREATE TABLE %t (id int PRIMARY KEY, v oid); $rows", ways => [ [$dismiss] ] },
 	{   kind => 'partition_not_sent', create => $partitioned, provoke => 'ALTER TABLE %t_1 SET UNLOGGED',
 		ways => [ [$ddl] ] });
 

@@ -135,8 +135,10 @@ migrate_unreported($source, "ALTER TABLE $_.unreported ALTER v TYPE text USING u
 await_files($relay, $source, qw(stored.unreported unstored.unreported));
 await_repairs();
 
-has_sent('added',    '1 2 3', {}, 'a column with a default sends only the rows that the topic has');
-has_sent('computed', '1 2 3', {}, 'a column with a volatile default sends only the rows that the topic has');
+has_sent('added',    '1 2 3', { history_cut => 'column_added' },
+	'a column with a default sends only the rows that the topic has');
+has_sent('computed', '1 2 3', { history_cut => 'column_added' },
+	'a column with a volatile default sends only the rows that the topic has');
 has_sent('rewritten', '1 2 3', { history_cut => 'rewritten' },
 	'a rewrite sends only the rows that the topic has, and its warning stays if others have expired');
 has_sent('unreported', '1 2 3', { history_cut => 'rewritten' },
@@ -144,8 +146,11 @@ has_sent('unreported', '1 2 3', { history_cut => 'rewritten' },
 has_sent('labelled', '1 2 3', { history_cut => 'label_renamed' },
 	'a renamed label sends only the rows that the topic has, and its warning stays if others have expired');
 has_sent('widened', '', { 'history_cut.unstored' => 'skipped' }, 'a key of a wider type sends nothing');
-has_sent('rekeyed', join(' ', -3 .. -1, 101 .. 120), {}, 'new keys send all rows, and delete the old keys');
-has_sent('gapped', join(' ', 1 .. 19), {}, 'a rewrite with lost changes sends all rows');
+has_sent('rekeyed', join(' ', -3 .. -1, 101 .. 120),
+	{ history_cut => 'skipped', 'history_cut.direct' => 'key_changed' },
+	'new keys send all rows, and delete the old keys that have not expired');
+has_sent('gapped', join(' ', 1 .. 19), { history_cut => 'skipped', 'history_cut.direct' => 'redefined' },
+	'a rewrite with lost changes sends all rows, and its warning stays because the deleted key has expired');
 has_sent('parts_1', '', {}, 'a detached partition gets no snapshot');
 is(join(' ', uniq map { value((consume("$pipelines[-1].$_.rewritten"))[-1])->{after}{v} } @schemas),
 	'A', 'the rows that are sent again have the new values');
@@ -169,7 +174,7 @@ ok(!logged($relay, qr/auto_repair .* table \w+\.(rewritten|labelled|widened)/, $
 
 my $stays = q(FROM kafka.warnings WHERE "table"::text ~ 'rewritten|labelled|unstored.widened');
 query($relay, $_) foreach split /\n/, query($relay, "SELECT substring(hint FROM '^CALL .*?[)]') $stays");
-is(query($relay, "SELECT kind $stays"), '', 'the hints remove the warnings that have stayed');
+is(query($relay, "SELECT kind $stays"), 'skipped', 'the hints remove the warnings that have stayed, unless of keys');
 is(take_ids('history_cut.unstored.rewritten'), join(' ', 4 .. 20), 'a hint sends the expired rows');
 
 query($relay, q(SELECT kafka.alter_pipeline('history_cut', '{"resend_history": true}')));

@@ -118,9 +118,11 @@ is(warnings_of($node, 'DROP TABLE vacant, routine'), '', '... unless the table i
 is(warnings_of($node, "CREATE TABLE vacant $columns"), '', 'the successor of an empty table lacks no keys');
 
 like(warnings_of($node, 'ALTER TABLE moved RENAME TO moved2'), qr/its new topic lacks the rows/, 'RENAME alone is a warning');
-is(kinds_of($node, 'swap_own', 'moved2'), 'renamed', '... which kafka.warnings shows');
+is(kinds_of($node, 'swap_own', 'moved2'), 'renamed table_gone', '... which kafka.warnings shows');
 query($node, q(SELECT kafka.resync('swap_own', 'moved2')));
-ok(wait_until(sub { kinds_of($node, 'swap_own', 'moved2') eq '' }, 'the resync'), '... until a resync');
+ok(wait_until(sub { kinds_of($node, 'swap_own', 'moved2') eq 'table_gone' }, 'the resync'),
+	'a resync leaves only the warning about the old topic');
+query($node, q(SELECT kafka.dismiss_warnings('swap_own', 'moved2')));
 query($node, 'BEGIN; CREATE TABLE moved_new (LIKE moved2 INCLUDING ALL); INSERT INTO moved_new TABLE moved2; '
 	  . 'ALTER TABLE moved2 RENAME TO moved_old; ALTER TABLE moved_new RENAME TO moved2; COMMIT');
 is(kinds_of($node, 'swap_own', 'moved_old') . '|' . kinds_of($node, 'swap_own', 'moved2'),

@@ -42,7 +42,9 @@ is(await_result('large'), 'expired: 2 matching, 1098 expired, 2 repaired', 'a la
 is(await_result('toasted'), 'expired: 1 matching, 4 expired, 1 repaired',
 	'a row is sent if only its TOASTed value has expired');
 is(await_result('planted'), 'equal: 2 matching, 2 repaired', 'a row is sent if its key was wrongly deleted');
-warnings_become($node, '', 'no warning of a new column stays');
+warnings_become($node, qr/\Alarge column_added: 1098 rows were not .*\ntoasted column_added: 4 rows were not .*found\z/,
+	'the warning of a new column stays where records have expired');
+query($node, q(SELECT kafka.dismiss_warnings('spared')));
 
 # The records of an old partition have usually expired before it is dropped, so no comparison finds a stale key.
 query($node, <<'SQL' =~ s/@/$_/gr) foreach qw(aged verified);
@@ -60,7 +62,8 @@ foreach my $table (qw(aged verified))
 	verify($node, 'spared_aged', $table) if $table eq 'verified';
 	query($node, "ALTER TABLE $table ADD urgent boolean DEFAULT false");
 }
-warnings_become($node, qr/\A(?:\w+ partition_removed: stale keys stay, .* lacks "partition_removed"\n?){2}\z/,
+warnings_become($node,
+	qr/\A(?:\w+ column_added: 3 rows were not .*found\n\w+ partition_removed: .* lacks "partition_removed"\n?){2}\z/,
 	'a dropped partition asks for no repair, even after a comparison has found no stale key');
 is(list_ids("spared_aged.public.$_"), 'c6 r6', "the topic of $_ gets no old row") foreach qw(aged verified);
 query($node, q(CALL kafka.drop_pipeline('spared_aged')));
@@ -74,10 +77,12 @@ my $only_keys = qr/\Arekeyed key_changed: stale keys stay, .* is "rows"\z/;
 warnings_become($node, $only_keys, 'the warning of a new key outlasts its repair');
 KafkaRequest::empty_partition(broker(), 'spared_rekeyed.public.rekeyed') == 0 or die 'rekeyed keeps records';
 query($node, $_) foreach 'INSERT INTO rekeyed VALUES (4, 0)', 'ALTER TABLE rekeyed ADD urgent boolean DEFAULT false';
-warnings_become($node, $only_keys, 'that warning also outlasts the repair after a migration');
+warnings_become($node, qr/\Arekeyed column_added: 3 rows were not .*found\nrekeyed key_changed: .* is "rows"\z/,
+	'that warning also outlasts the repair after a migration');
 is(list_ids('spared_rekeyed.public.rekeyed'), 'c4 r4', 'a warning whose rows were repaired brings no old row again');
 query($node, q(SELECT kafka.alter_pipeline('spared_rekeyed', '{"auto_repair": "all"}')));
-warnings_become($node, '', 'other options let the repair settle that warning');
+warnings_become($node, qr/\Arekeyed key_changed: the topic has lost its oldest records.*found\z/,
+	'other options bring another repair, which finds none of the old keys because they have expired');
 query($node, q(CALL kafka.drop_pipeline('spared_rekeyed')));
 
 # An unlogged partition changes after its warning, so the first repair is not the last one.
@@ -110,7 +115,8 @@ create_pipeline($node, 'spared_pruned', tables => ['pruned'], options => {
 	topic_partitions => 1, tables => { pruned => { auto_delete => ['partition_removed'] } } });
 KafkaRequest::empty_partition(broker(), 'spared_pruned.public.pruned') == 0 or die 'pruned keeps records';
 query($node, $_) foreach 'UPDATE pruned SET id = id WHERE id IN (1, 3)', 'DROP TABLE pruned_1';
-warnings_become($node, '', 'with auto_delete the warning of a dropped partition is settled beside expired rows');
+warnings_become($node, qr/\Apruned partition_removed: 3 rows were not sent.*found\z/,
+	'even with auto_delete the warning of a dropped partition stays, because one of its keys has expired');
 is(verification($node, 'spared_pruned', 'pruned'), 'expired: 3 expired, 1 deleted',
 	'the repair after a dropped partition deletes its keys, and sends no expired row');
 query($node, q(CALL kafka.drop_pipeline('spared_pruned')));

@@ -27,7 +27,7 @@ my $advice = q(SELECT state, hint FROM kafka.check('kafka', 'expiring', '{t}', o
 	WHERE item = 'retention');
 like(query($node, sprintf $advice, '{}'), qr/^ok\|.*"cleanup.policy": "compact"/, 'check() tells of compaction');
 is(query($node, sprintf $advice, '{"topic_config": {"cleanup.policy": "compact"}}'), '', '... unless it is chosen');
-create_pipeline($node, 'expiring', tables => [qw(t parts)], options => { topic_partitions => 1 });
+create_pipeline($node, 'expiring', tables => [qw(t parts)], options => { topic_partitions => 1, toast => 'placeholder' });
 
 sub expire
 {
@@ -70,8 +70,10 @@ is(warning_kinds($node, 't'), '', '... which settles it');
 is(repair($node, 'expiring', 'parts', delete_stale => 1), 'expired: 1 expired, 1 deleted',
 	'after a dropped partition its key is deleted, and no row is sent');
 is(warning_kinds($node, 'parts'), 'partition_removed', '... but that verdict settles nothing');
-is(repair($node, 'expiring', 'parts', send_expired => 1), 'equal: 1 matching, 1 repaired', 'rows are sent on request');
-is(warning_kinds($node, 'parts'), '', '... which settles it');
+is(repair($node, 'expiring', 'parts', send_expired => 1), 'incomplete: 1 matching, 1 repaired',
+	'rows are sent on request');
+is(warning_kinds($node, 'parts'), 'partition_removed', 'the warning stays, because consumers may have expired keys');
+query($node, q(SELECT kafka.dismiss_warnings('expiring')));
 
 foreach my $removal ('TRUNCATE', 'DROP TABLE')
 {
@@ -79,8 +81,10 @@ foreach my $removal ('TRUNCATE', 'DROP TABLE')
 	query($node, 'CREATE TABLE IF NOT EXISTS parts_2 PARTITION OF parts FOR VALUES IN (2)');
 	query($node, "INSERT INTO parts VALUES (2, 2); $removal parts_2");
 	query($node, query($node, q{SELECT substring(hint FROM '^CALL .*?[)]') FROM kafka.warnings}));
-	is(verification($node, 'expiring', 'parts') . warning_kinds($node, 'parts'),
-		'equal: 1 matching, 1 repaired, 1 deleted', "the hint after $removal settles its warning");
+	is(verification($node, 'expiring', 'parts'), 'expired: 1 expired, 1 deleted',
+		"the hint after $removal deletes the key, and sends no expired row");
+	query($node, query($node, q{SELECT substring(hint FROM 'have expired.* Then (.*)[.]') FROM kafka.warnings}));
+	is(warning_kinds($node, 'parts'), '', "the next hint after $removal ends the warning");
 }
 
 #

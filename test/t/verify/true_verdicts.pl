@@ -79,7 +79,7 @@ CREATE SCHEMA app; CREATE TABLE app.keyed (id int PRIMARY KEY); CREATE TABLE app
 SELECT kafka.alter_pipeline('verdicts', '{"include": "app[.].*"}');
 SQL
 like(summary($node, q(CALL kafka.verify('verdicts'))),
-	qr/WARNING: .* 4 of 5 .*\nDETAIL:  tables that match the option include but are not sent: 1 \(app.keyless\)/,
+	qr/WARNING: .* 4 of 5 .*\nDETAIL:  app.keyless: could not be compared .*should be sent, but is not/,
 	'the summary counts a table that has not joined');
 like(summary($node, q(CALL kafka.verify('verdicts', 'app.keyed'))), qr/NOTICE: .* 1 of 1 tables/,
 	'... but not in a call for another table');

@@ -41,16 +41,20 @@ INSERT INTO $table SELECT i, 0, i * 1.25, '2020-03-02'::timestamptz + i * interv
 	ARRAY['a"', NULL], '\\x00ff', i / 7.0, (i, 'x')::pair, CASE WHEN i % 2 = 0 THEN repeat(md5(i::text), 100) END
 FROM generate_series(1, 20) i
 SQL
-	create_pipeline($node, $table, settle => 0, tables => [$table], options => { %$options, topic_partitions => 1 });
-	is(verify($node, $table, $table), 'equal: 20 matching', "$table: the call waits for the snapshot, and all rows match");
+	create_pipeline($node, $table, settle => 0, tables => [$table],
+		options => { %$options, topic_partitions => 1, toast => 'placeholder' });
+
+	# Debezium's scalars leave out the column "pair".
+	my $whole = $options->{scalars} ? 'incomplete' : 'equal';
+	is(verify($node, $table, $table), "$whole: 20 matching", "$table: the call waits for the snapshot, and all rows match");
 
 	# Half of the last records now lack a TOASTed value.
 	my @first = read_bytes($topic);
 	query($node, "UPDATE $table SET n = 1; DELETE FROM $table WHERE id <= 2");
-	is(verify($node, $table, $table), 'equal: 18 matching', '… also with placeholders and deletes');
+	is(verify($node, $table, $table), 'incomplete: 18 matching', '… also with placeholders and deletes');
 
 	query($node, "ALTER TABLE $table ADD added int, DROP ratio; UPDATE $table SET added = 1 WHERE id = 20");
-	is(verify($node, $table, $table), 'equal: 18 matching', '… and with records of an older shape');
+	is(verify($node, $table, $table), 'incomplete: 18 matching', '… and with records of an older shape');
 
 	plant($topic, $first[0], @first[ 4, 5 ], (map { +{ key => $_->{key} } } @first[ 6 .. 8 ]),
 		{ key => $first[9]{key}, value => "\xff damaged" }, { key => "\xff", value => $first[0]{value} });
@@ -65,15 +69,13 @@ SQL
 	is(repair($node, $table, $table), 'different: 18 matching, 1 stale, 2 damaged_records, 6 repaired',
 		'repair() sends the rows, and leaves the stale key');
 	is(scalar(() = read_bytes($topic)), $length + 6, '… and nothing else');
-	is(repair($node, $table, $table, delete_stale => 1), 'equal: 18 matching, 2 damaged_records, 1 deleted',
+	is(repair($node, $table, $table, delete_stale => 1), 'incomplete: 18 matching, 2 damaged_records, 1 deleted',
 		'on request it deletes that');
 	is((read_bytes($topic))[-1]{key}, $first[0]{key}, '… by the bytes that the topic has');
 
 	query($node, "SET client_min_messages = error; ALTER TABLE $table ADD filled int DEFAULT 7");
 	is(verify($node, $table, $table), 'different: 18 different, 2 damaged_records', 'a default that no record has is found');
-	is(repair($node, $table, $table), 'equal: 18 matching, 2 damaged_records, 18 repaired', '… and sent');
-
-	# Debezium's scalars leave out the column "pair".
+	is(repair($node, $table, $table), "$whole: 18 matching, 2 damaged_records, 18 repaired", '… and sent');
 	is(query($node, "SELECT kind FROM kafka.warnings WHERE pipeline = '$table'"),
 		$options->{scalars} ? 'value_nulled' : '', '… which settles its warning');
 	query($node, "SET client_min_messages = error; CALL kafka.drop_pipeline('$table')");

@@ -94,7 +94,7 @@ CREATE TABLE parent (id int PRIMARY KEY, v text);
 CREATE TABLE child (own text, PRIMARY KEY (id)) INHERITS (parent);
 INSERT INTO parent VALUES (1, 'a'); INSERT INTO child VALUES (2, 'b', 'c')
 SQL
-is(verify($node, 'vt', 'parent'), 'equal: 2 matching', 'children that are sent as their parent match');
+is(verify($node, 'vt', 'parent'), 'incomplete: 2 matching', 'children that are sent as their parent match, apart from their own columns');
 query($node, q(INSERT INTO child VALUES (1, 'b', 'c')));
 is(verify($node, 'vt', 'parent'), 'no verdict: several rows have the same key', '… unless they repeat a key');
 
@@ -161,7 +161,9 @@ my $last = (read_bytes('vt.public.grown'))[-1];
 my ($last_id) = $last->{key} =~ /(\d+)/;
 plant('vt.public.grown',
 	{ %{ event($last_id, qq({"id":$last_id,"v":"__debezium_unavailable_value"}), table => 'grown') }, partition => 1 - $last->{partition} });
-is(verify($node, 'vt', 'grown'), 'equal: 5 matching', 'a record in its former partition supplies the value of a placeholder');
+query($node, q(SELECT kafka.alter_pipeline('vt', '{"toast": "placeholder"}')));
+is(verify($node, 'vt', 'grown'), 'incomplete: 5 matching', 'a record in its former partition supplies the value of a placeholder');
+query($node, q(SELECT kafka.alter_pipeline('vt', '{"toast": null}')));
 
 create_topic('vt.public.heir');
 plant('vt.public.heir', { key => '{"id":76}' }, event(77, '{"id":77,"v":"v"}', table => 'heir', name => 'other'));

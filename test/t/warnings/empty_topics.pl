@@ -43,11 +43,13 @@ create_topic('vacant.public.remade');
 is(KafkaRequest::empty_partition(broker(), 'vacant.public.emptied'), 0, 'a topic loses all its records');
 
 like(run(q(CALL kafka.create_pipeline('vacant', 'kafka', tables => '{deleted, emptied, remade, kept}'))),
-	qr/\Apipeline "vacant": table public\.kept gets a topic that has records already[^\n]*\z/,
-	'a pipeline that is created again warns only of the topic with records');
-is(query($node, $kinds), 'kept replaced', '... and so does the view');
-is(query($node, 'SELECT topic FROM kafka.kept_keys'), 'vacant.public.kept', '... and only its keys are protected');
-query($node, q(CALL kafka.repair('vacant', 'kept')));
+	qr/\Apipeline "vacant": table public\.emptied gets a topic that has records already.*\n.* for 1 more table:\z/,
+	'a pipeline that is created again warns only of the topics whose records consumers may have');
+is(query($node, q(SELECT string_agg("table" || ' ' || kind, ', ' ORDER BY "table"::text) FROM kafka.warnings)),
+	'emptied replaced, kept replaced', '... and so does the view');
+is(query($node, 'SELECT topic FROM kafka.kept_keys ORDER BY 1'),
+	"vacant.public.emptied\nvacant.public.kept", '... and only their keys are protected');
+query($node, q(CALL kafka.repair('vacant'); SELECT kafka.dismiss_warnings('vacant', 'emptied')));
 
 is(run(q(SELECT kafka.add_table('vacant', 'joins_early'))), '', 'a table that joins later gets no warning either');
 

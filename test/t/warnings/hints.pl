@@ -168,6 +168,13 @@ sub try_cases
 		follow_warning_hint($node, $case->{oid}, $case->{kind}, \@steps, %in) foreach 1 .. $case->{rounds};
 	}
 	settle($node, $pipeline, %in);
+
+	# No repair finds an expired key, so its hint is followed by one for the consumers.
+	foreach my $case (grep { $_->{policy} eq 'delete' && $remedies{ $_->{kind} } eq 'DELETE_STALE' } @cases)
+	{
+		follow_hint($node, $_->[2], [qr/dismiss_warnings/], %in)
+		  foreach grep { $_->[0] == $case->{oid} && $_->[2] =~ /^Records of the topic have expired/ } list_warnings();
+	}
 	foreach my $case (@cases)
 	{
 		ok(!has_warning($case->{oid}, $case->{kind}), "$case->{name}, $case->{policy}: the hint settles $case->{kind}");
@@ -176,7 +183,8 @@ sub try_cases
 	follow_other_hints();
 	is_deeply([ list_warnings() ], [], "$pipeline: no warning is left");
 
-	my %results = verify_tables(map { $_->{oid} } grep { $remedies{ $_->{kind} } =~ /DEFINITION|DISMISS/ } @cases);
+	my %results = verify_tables(map { $_->{oid} }
+		  grep { $remedies{ $_->{kind} } =~ /DEFINITION|DISMISS/ || $_->{kind} =~ /truncated|partition_removed/ } @cases);
 	is($results{ $_->{oid} } // '', $_->{result}, "$_->{name}, $_->{policy}: the result of verify()") foreach @cases;
 	is(state($node, $pipeline, %in), 'running', "$pipeline runs");
 	run("CALL kafka.drop_pipeline('$pipeline')");

@@ -66,7 +66,8 @@ settle($node, 'settled');
 is(read_field('backlog', 'new'), '1 2', 'a resync also brings the rows that were not sent at the migration');
 is(kinds_of($node, 'settled', 'backlog'), '', '... and settles its warning');
 is(read_field('moved', 'old'), '1 2', 'a table that is renamed before its snapshot comes whole to its new topic');
-is(kinds_of($node, 'settled', 'moved'), '', '... without a warning');
+is(kinds_of($node, 'settled', 'moved'), 'table_gone', '... and only its old topic has a warning');
+query($node, q(SELECT kafka.dismiss_warnings('settled', 'moved')));
 is(kinds_of($node, 'settled', 'later'), 'field_moved', 'the snapshot of an earlier ATTACH settles nothing');
 is(kinds_of($node, 'settled', 'together'), 'field_moved', '... also in the same transaction');
 

@@ -55,11 +55,11 @@ class RemediesTest(unittest.TestCase):
     def test_each_kind_of_warning_has_a_remedy(self):
         kinds = re.findall(r'X\(\w+, "(\w+)"', read("src/server/catalog/warning_kinds.h"))
         self.assertEqual(sorted(REMEDIES), sorted(kinds))
-        names = re.findall(r'(?:remedy = |"\w+", warning->traits).*',
+        names = re.findall(r'(?:remedy = |replace_hints\(c, |"\w+", warning->traits).*',
                            read("src/server/catalog/warning_hints.c") + read("src/verify/results.c"))
         names = set(re.findall(r'"(\w+)"', " ".join(names)))
         self.assertEqual(names, {"own", "move", "accept", "dismiss", "resync", "repair", "delete_stale",
-                                 "delete_stale_and_expired"})
+                                 "accept_expired"})
         self.check([choose_remedy(warned) for kind in kinds for warned in vary(
             Warned, "shop", kind, 1, ODD, "Use ALTER TABLE at the source.", remedy=[None, *names], key=[None, ["id"]],
             topic=["t"], is_sent=[True, False], options=[{}, {"route": "outbox"}])])
