@@ -49,7 +49,7 @@ my @cases = (
 	[ 'it has had a warning', "ALTER TABLE t ADD w int DEFAULT 1; DELETE FROM t2; COMMIT; BEGIN; $detach; $attach",
 		"column_added $both" ],
 	[ 'the root is renamed', "$detach; $detach_2; ALTER TABLE t RENAME TO u; " . "$attach; $attach_2" =~ s/ t / u /gr,
-		$both ],
+		"$both table_gone" ],
 	[ 'the root gets another topic', "$detach; $detach_2; "
 		  . qq(SELECT kafka.set_table('returning', 't', '{"topic": "returning.other"}'); $attach; $attach_2), $both ]);
 

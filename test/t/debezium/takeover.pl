@@ -296,7 +296,7 @@ subtest 'DDL since the position that makes a topic differ' => sub {
 		[ emptied   => 'truncated', 'TRUNCATE @' ],
 		[ unlogged  => 'unlogged', 'ALTER TABLE @ SET UNLOGGED; ALTER TABLE @ SET LOGGED' ],
 		[ swapped   => 'replaced', 'DROP TABLE @; CREATE TABLE @ (id int PRIMARY KEY)' ],
-		[ moved     => 'renamed', 'ALTER TABLE x_@ RENAME TO @', $plain =~ s/@/x_@/gr ],
+		[ moved     => 'renamed table_gone', 'ALTER TABLE x_@ RENAME TO @', $plain =~ s/@/x_@/gr ],
 		[ dropped   => 'table_gone', 'DROP TABLE @' ],
 		[ detached  => 'partition_removed', 'ALTER TABLE @ DETACH PARTITION @_1', $parted ],
 		[ shortened => 'partition_removed', 'DROP TABLE @_1', $parted ],
@@ -327,7 +327,7 @@ subtest 'DDL since the position that makes a topic differ' => sub {
 	query($node, join('', map { $_->[2] =~ s/@/m_$_->[0]/gr . ";\n" } @cases) . 'VACUUM');
 	my @foretold = sort map { s/^warning: //r } split /\n/, check_takeover($node, 'to_missed', '^DDL', %options);
 	$node->psql('postgres', takeover_call('to_missed', %options), stderr => \$notices, on_error_die => 1);
-	is(query($node, qq{SELECT coalesce(string_agg(kind, ' '), '') FROM kafka.warnings
+	is(query($node, qq{SELECT coalesce(string_agg(kind, ' ' ORDER BY kind), '') FROM kafka.warnings
 		WHERE reason ~ 'table public.m_$_->[0] '}), $_->[1], "$_->[0]: " . ($_->[1] || 'no warning'))
 	  foreach @cases;
 	is_deeply([ sort split /\n/, query($node, 'SELECT reason FROM kafka.warnings') ], \@foretold,

@@ -164,6 +164,7 @@ CREATE TABLE arrived_$variant (LIKE edges INCLUDING ALL);
 INSERT INTO arrived_$variant SELECT * FROM edges WHERE id NOT IN (SELECT id FROM lost_$variant);
 SELECT kafka.add_table('$pipeline', 'arrived_$variant'), count(kafka.add_table('$pipeline', ('edge_' || id)::regclass))
 FROM lost_$variant;
+SELECT kafka.dismiss_warnings('$pipeline', kind => 'large_objects');
 SQL
 	settle($node, $pipeline);
 	note query($node, "SELECT '$variant loses', type, value, left(got::text, 60) FROM lost_$variant ORDER BY id");
@@ -175,11 +176,11 @@ SQL
 		'', '... and the values that arrive give none');
 	like(verify($node, $pipeline, "arrived_$variant"), qr/^equal: \d{3} matching$/, '... verify() calls these equal');
 
-	# verify() compares the columns that have fields. The numbers for infinity and 24:00 stand for no other value.
+	# The numbers for infinity and 24:00 stand for no other value.
 	my $stand_ins = $variant =~ /strings/ ? 'infinity' : 'infinity|24:00[^+]*$';
 	my $dropped = query($node, <<"SQL");
 SELECT count(*) FROM lost_$variant WHERE value !~ '$stand_ins'
-	AND EXISTS (SELECT FROM decoded WHERE topic = '$pipeline.public.edges' AND record -> 1 ? name)
+	OR NOT EXISTS (SELECT FROM decoded WHERE topic = '$pipeline.public.edges' AND record -> 1 ? name)
 SQL
 	is(verify($node, $pipeline, 'edges'), 'incomplete: ' . @cases . ' matching', '... but not the table of all values');
 	like(query($node, "SELECT reason FROM kafka.verifications WHERE pipeline = '$pipeline' AND result <> 'equal'"),

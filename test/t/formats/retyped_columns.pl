@@ -37,7 +37,7 @@ my $add_key = 'ALTER TABLE t ADD PRIMARY KEY (id)';
 my @cases = (
 	[ 'id int', '1', 'ALTER TABLE t ALTER id TYPE int USING id + 100', 'key_changed rewritten' ],
 	[ 'id int', '1', 'ALTER TABLE t ALTER id TYPE bigint USING "id"::bigint', '' ],
-	[ 'id int, a int', '1, -1', 'ALTER TABLE t ALTER a TYPE oid', 'rewritten' ],
+	[ 'id int, a int', '1, -1', 'ALTER TABLE t ALTER a TYPE oid', 'large_objects rewritten' ],
 	[ 'id int, a text', q(1, 'ab  '), 'ALTER TABLE t ALTER a TYPE varchar(2)', 'rewritten' ],
 	[ 'id int, a varchar(2)', q(1, 'ab'), 'ALTER TABLE t ALTER id TYPE bigint, ALTER a TYPE varchar(3)', '' ],
 	[ 'id int, a text', q(1, '[1, 3]'),
@@ -54,7 +54,7 @@ my @cases = (
 	[ 'id int, a timestamp', '1, now()', 'SET TimeZone = UTC; ALTER TABLE t ALTER a TYPE timestamptz', 'rewritten' ],
 	[ 'id oid, a oid[]', q(4294967295, '{4294967295}'), 'ALTER TABLE t ALTER id TYPE bigint, ALTER a TYPE bigint[]',
 		'' ],
-	[ 'id bigint', '4294967295', 'ALTER TABLE t ALTER id TYPE oid', '' ],
+	[ 'id bigint', '4294967295', 'ALTER TABLE t ALTER id TYPE oid', 'large_objects' ],
 	[ 'id int, a oid', '1, 4294967295', 'ALTER TABLE t ALTER a TYPE int', 'rewritten' ],
 	[ 'id int, a jsonb', q(1, '{"b":1.0,"a":"\n"}'), 'ALTER TABLE t ALTER a TYPE json', '' ],
 	[ 'id int, a json', q(1, '{"b":1.0,"a":"\n"}'), 'ALTER TABLE t ALTER a TYPE jsonb', 'rewritten' ],
