@@ -173,7 +173,7 @@ def read_pipeline_defaults() -> dict[str, object]:
 
 
 def read_json_macro(name: str) -> dict[str, object]:
-    return dict(json.loads(json.loads(find_all(rf"#define {name} (.*)", "src/relay/definition.h")[0])))
+    return dict(json.loads(json.loads(find_all(rf"#define {name}[\s\\]+(.*)", "src/relay/definition.h")[0])))
 
 
 def add_defaults(forms: dict[str, Schema], defaults: dict[str, object]) -> dict[str, Schema]:

@@ -31,15 +31,17 @@ ALTER TABLE opted_out REPLICA IDENTITY NOTHING;
 CREATE TABLE public.elsewhere (a int);
 INSERT INTO plain VALUES (1, 1);
 
--- Without the option check() lists the statements. With it, it tells what will happen. It changes nothing.
+-- check() tells what the pipeline will do, and lists the other statements. It changes nothing.
 SELECT item, state, found, hint FROM kafka.check('kafka', 'regress_identities', options => '{"include": "app\\..*"}')
 WHERE item = 'replica identity';
 SELECT item, state, found FROM kafka.check('kafka', 'regress_identities',
 	options => '{"include": "app\\.(plain|unfit)", "set_replica_identity": true}') WHERE item ~ '^(replica |table)';
 
--- The option is off by default.
+-- With false no table is altered. By default a table gets only an index.
 CALL kafka.create_pipeline('regress_identities', 'kafka', options => '{"include": "app\\..*", "exclude": ".*_new",
-	"follow": "name", "envelope": "plain", "topic_partitions": 1}');
+	"set_replica_identity": false, "envelope": "plain", "topic_partitions": 1}');
+SELECT * FROM pg_temp.identities('plain', 'unfit');
+SELECT kafka.alter_pipeline('regress_identities', '{"set_replica_identity": null}');
 SELECT * FROM pg_temp.identities('plain', 'unfit');
 SELECT kafka.alter_pipeline('regress_identities', '{"set_replica_identity": true}');
 SELECT * FROM pg_temp.identities('plain', 'unfit', 'keyed', 'opted_out', 'elsewhere');

@@ -66,7 +66,7 @@ def print_first_file(arguments: Namespace) -> None:
     connector = convert_connector(read_text(path, "the connector's file"), path.name,
                                   arguments.name or "") if path else ""
     url = arguments.url or make_conninfo(**find_connector_login(connector))
-    source = inspect_source(url, os.environ.get(PASSWORD_VARIABLE, ""), arguments.include or ".*")
+    source = inspect_source(url, os.environ.get(PASSWORD_VARIABLE, ""), arguments.include or ".*", bool(path))
     draft = Draft(source, choose_name(arguments.name, source), arguments.include, arguments.brokers,
                   str(path) if path else None)
     if not draft.copied:

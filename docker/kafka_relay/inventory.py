@@ -13,6 +13,7 @@ from psycopg.rows import class_row
 
 from .jdbc import convert_jdbc_url
 from .options import omit
+from .preview import FIND_IDENTITY, IS_COPIED
 from .problems import Problem
 
 PASSWORD_VARIABLE = "SOURCE_PASSWORD"
@@ -26,12 +27,12 @@ SET LOCAL lock_timeout = '2s'; SET LOCAL jit = off; SET LOCAL standard_conformin
 SET LOCAL quote_all_identifiers = off"""
 
 # pg_partition_tree() would lock the partitions. A key counts as in choose_publication() of src/relay/at_source.
-LIST_TABLES = """
+LIST_TABLES = f"""
 WITH RECURSIVE roots AS (
     SELECT c.*, nspname, nspowner FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
     WHERE relkind IN ('r', 'p', 'f', 'm') AND NOT relispartition
         AND nspname !~ '^(pg_|kafka_relay_|information_schema$)'
-        AND concat(nspname, '.', relname) ~* ('^(?:' || %s || ')$')
+        AND concat(nspname, '.', relname) ~* ('^(?:' || %(include)s || ')$')
 ), tree (root, id) AS (
     SELECT oid, oid FROM roots
     UNION ALL
@@ -40,10 +41,11 @@ WITH RECURSIVE roots AS (
 ), parts AS (
     SELECT root, relkind, reltuples, key, relreplident = 'f' OR is_usable IS TRUE AS has_identity
     FROM tree JOIN pg_class c ON c.oid = id, LATERAL (
-        SELECT array_agg(attname::text), bool_and(indimmediate AND indisvalid AND attgenerated = '')
-            FILTER (WHERE CASE relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END)
-        FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey[:indnkeyatts - 1])
-        WHERE indrelid = id AND (indisprimary OR indisreplident)) k (key, is_usable)
+        SELECT array_agg(attname::text), bool_and(indimmediate AND indisvalid AND {IS_COPIED})
+            FILTER (WHERE relreplident <> 'n' AND indexrelid = chosen)
+        FROM (SELECT (SELECT indexrelid FROM ({FIND_IDENTITY}) i)) b (chosen), pg_index
+            JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey[:indnkeyatts - 1])
+        WHERE indrelid = id AND (indisprimary OR indexrelid = chosen)) k (key, is_usable)
 ), totals AS (
     SELECT root, sum(reltuples) FILTER (WHERE relkind = 'r' AND reltuples >= 0) AS rows,
         bool_and(has_identity) FILTER (WHERE relkind = 'r') AS has_identity, json_agg(key) AS keys
@@ -56,11 +58,11 @@ SELECT nspname AS schema, relname AS name, format('%%I.%%I', nspname, relname) A
         WHERE classid = 'pg_class'::regclass AND objid = r.oid AND deptype = 'e') AS extension,
     pg_get_userbyid(nspowner) ~ '^(supabase_|(rds|cloudsql)admin$)' OR EXISTS (SELECT FROM pg_depend
         WHERE classid = 'pg_namespace'::regclass AND objid = relnamespace AND deptype = 'e') AS is_internal,
-    (SELECT coalesce(json_object_agg(attname, typcategory ORDER BY attnum), '{}')
+    (SELECT coalesce(json_object_agg(attname, typcategory ORDER BY attnum), '{{}}')
         FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
-        WHERE attrelid = r.oid AND attnum > 0 AND attgenerated = '') AS columns,
+        WHERE attrelid = r.oid AND attnum > 0 AND {IS_COPIED}) AS columns,
     ARRAY(SELECT attname::text FROM pg_attribute
-        WHERE attrelid = r.oid AND attgenerated <> '' AND NOT attisdropped ORDER BY attnum) AS generated
+        WHERE attrelid = r.oid AND NOT {IS_COPIED} AND NOT attisdropped ORDER BY attnum) AS generated
 FROM roots r JOIN totals ON root = r.oid
 ORDER BY nspname, relname"""
 
@@ -121,16 +123,18 @@ def format_url(parameters: dict[str, str]) -> str:
     return f"postgresql://{user}@{address}/{database}" + (f"?{query}" if query else "")
 
 
-def read_catalog(connection: psycopg.Connection[tuple[str]], include: str) -> tuple[list[Table], list[str]]:
+def read_catalog(connection: psycopg.Connection[tuple[str]], include: str, is_takeover: bool
+                 ) -> tuple[list[Table], list[str]]:
+    arguments = {"include": include, "generated": not is_takeover, "takes_index": not is_takeover}
     try:
         connection.execute(PIN_SETTINGS)
-        return (connection.cursor(row_factory=class_row(Table)).execute(LIST_TABLES, [include]).fetchall(),
+        return (connection.cursor(row_factory=class_row(Table)).execute(LIST_TABLES, arguments).fetchall(),
                 [name for name, in connection.execute(LIST_RELAYS)])
     except psycopg.Error as error:
         raise Problem("the source's tables could not be listed", error.diag.message_primary or str(error)) from None
 
 
-def inspect_source(url: str, password: str, include: str) -> Source:
+def inspect_source(url: str, password: str, include: str, is_takeover: bool) -> Source:
     """password: counts unless the URL has one. libpq also looks at its variables and its password file."""
     parameters, secrets = parse_url(url)
     login = {"connect_timeout": "10", "application_name": "kafka-relay init"} | (
@@ -147,7 +151,7 @@ def inspect_source(url: str, password: str, include: str) -> Source:
                  if name in (*ADDRESS, "sslmode", "sslrootcert")}
         parameters = {"user": info.user, "dbname": info.dbname} | found | parameters
         needs_password = connection.pgconn.used_password or "password" in parameters
-        tables, relays = read_catalog(connection, include)
+        tables, relays = read_catalog(connection, include, is_takeover)
     variables = {name: f"SOURCE_{name.upper()}" for name in secrets if name != "password"}
     has_ca = parameters.get("sslrootcert", "system") != "system" and Path(parameters["sslrootcert"]).is_file()
     ca = Path(parameters.pop("sslrootcert")).absolute() if has_ca else None

@@ -21,6 +21,12 @@ def is_same_pattern(stored: str | None, wanted: str) -> bool:
     return wanted in (stored or "", (stored or "").strip(), join_alternatives((stored or "").strip()))
 
 
+def narrow_settings(settings: Options, options: Options, old_defaults: Options) -> Options:
+    """Turns off what the relay's claim will turn off, as SOURCE_SETTINGS does in src/relay/source.c."""
+    return settings | {key: False for key, value in settings.items() if options.get(key) is False
+                       and (value is None if key == "set_replica_identity" else key in old_defaults)}
+
+
 def list_noted_pipelines(notes: list[Options]) -> list[str]:
     return sorted(note["pipeline"] for note in notes if note["is"] == "pipeline")
 
@@ -40,9 +46,12 @@ class LostRelay:
                               options["login"])
         self.notes: list[Options] = found["notes"]
         self.note: Options = next((note for note in self.notes if note["is"] == "relay"), {})
+        self.old_defaults: Options = session.fetch("SELECT old_defaults FROM kafka.convert_options('relay', %s, %s)",
+                                                   wanted.options, self.note)
+        options = options | self.old_defaults
 
         # The administrator's script overwrites the settings. The notes of version 1.7 lack the patterns.
-        self.settings: Options = found["settings"] or {}
+        self.settings: Options = narrow_settings(found["settings"] or {}, options, self.old_defaults)
         self.lost = self.settings | self.note.get("rules", {})
         self.own: Options = {key: options.get(key) for key in self.lost}
         self.own |= {"include": wanted.include, "exclude": wanted.exclude}

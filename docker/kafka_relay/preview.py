@@ -12,16 +12,29 @@ from .problems import Problem
 from .session import Session
 from .settings import Relay, Settings
 
-LIST_TABLES = """
+# These two conditions are those of is_copied() and find_best_index() of src/relay/at_source.
+IS_COPIED = """(attgenerated = ''
+    OR attgenerated = 's' AND %(generated)s AND current_setting('server_version_num')::int >= 180000)"""
+
+IS_FITTING = f"""indisunique AND indisvalid AND indimmediate AND indpred IS NULL AND indkey[:indnkeyatts - 1] <@ ARRAY(
+    SELECT attnum FROM pg_attribute WHERE attrelid = indrelid AND attnotnull AND {IS_COPIED})"""
+
+# The index that is the replica identity of the table c, or that the relay will make so
+FIND_IDENTITY = f"""SELECT * FROM pg_index WHERE indrelid = c.oid
+    AND (CASE c.relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END
+        OR %(takes_index)s AND c.relkind = 'r' AND c.relreplident IN ('d', 'i') AND {IS_FITTING})
+    ORDER BY NOT indisreplident, NOT indisprimary, indnkeyatts, indexrelid LIMIT 1"""
+
+LIST_TABLES = f"""
 SELECT n.nspname, c.relname, format('%%I.%%I', n.nspname, c.relname),
     (SELECT sum(reltuples)::bigint FROM pg_class p WHERE relkind = 'r' AND reltuples >= 0
         AND p.oid = ANY (c.oid || ARRAY(SELECT relid::oid FROM pg_partition_tree(c.oid)))),
     (SELECT json_agg(json_build_array(attname, coalesce(nullif(typbasetype, 0), t.oid)::bigint) ORDER BY attnum)
         FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
-        WHERE attrelid = c.oid AND attnum > 0 AND attgenerated = ''),
-    ARRAY(SELECT attname::text FROM pg_index, unnest(indkey[:indnkeyatts - 1]) WITH ORDINALITY k (number, place)
+        WHERE attrelid = c.oid AND attnum > 0 AND {IS_COPIED}),
+    ARRAY(SELECT attname::text
+        FROM ({FIND_IDENTITY}) i, unnest(indkey[:indnkeyatts - 1]) WITH ORDINALITY k (number, place)
             JOIN pg_attribute ON attrelid = c.oid AND attnum = number
-        WHERE indrelid = c.oid AND CASE c.relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END
         ORDER BY place),
     c.relreplident = 'f',
     ARRAY(SELECT DISTINCT attname::text FROM pg_partition_tree(c.oid) JOIN pg_partitioned_table ON partrelid = relid
@@ -31,22 +44,20 @@ SELECT n.nspname, c.relname, format('%%I.%%I', n.nspname, c.relname),
         WHEN r.relpersistence = 'u' THEN 'unlogged tables'
         WHEN EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = r.oid AND deptype = 'e')
         THEN 'tables of extensions' END,
-    ARRAY(SELECT quote_ident(attname) FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' ORDER BY attnum),
+    ARRAY(SELECT quote_ident(attname) FROM pg_attribute WHERE attrelid = c.oid AND NOT {IS_COPIED} ORDER BY attnum),
     ARRAY(SELECT relid::text FROM pg_partition_tree(c.oid) JOIN pg_class p ON p.oid = relid
         WHERE relkind = 'f' OR relkind = 'r' AND relpersistence = 'u' ORDER BY 1),
     (SELECT sum(p.relpages + coalesce(t.relpages, 0)) * current_setting('block_size')::int
         FROM pg_class p LEFT JOIN pg_class t ON t.oid = p.reltoastrelid
         WHERE p.relkind = 'r' AND p.oid = ANY (c.oid || ARRAY(SELECT relid::oid FROM pg_partition_tree(c.oid)))
-            AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = p.oid AND indisunique AND indisvalid AND indimmediate
-                AND indpred IS NULL AND indkey[:indnkeyatts - 1] <@ ARRAY(
-                    SELECT attnum FROM pg_attribute WHERE attrelid = p.oid AND attnotnull AND attgenerated = '')))
+            AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = p.oid AND {IS_FITTING}))
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
     JOIN pg_class r ON r.oid = CASE WHEN c.relispartition THEN pg_partition_root(c.oid)::oid ELSE c.oid END
     JOIN pg_namespace rn ON rn.oid = r.relnamespace, concat(rn.nspname, '.', r.relname) name
 WHERE c.relkind IN ('r', 'p', 'f', 'm') AND (NOT c.relispartition OR c.relkind = 'r' AND c.relpersistence = 'p'
-        AND (%s OR NOT EXISTS (SELECT FROM pg_index WHERE indrelid = r.oid AND indisprimary)))
+        AND (%(with_leaves)s OR NOT EXISTS (SELECT FROM pg_index WHERE indrelid = r.oid AND indisprimary)))
     AND rn.nspname !~ '^(pg_|kafka_relay_|(information_schema|kafka|repack)$)'
-    AND name ~* ('^(?:' || %s || ')$') AND name ~* ('^(?:' || nullif(%s, '') || ')$') IS NOT TRUE
+    AND name ~* ('^(?:' || %(include)s || ')$') AND name ~* ('^(?:' || nullif(%(exclude)s, '') || ')$') IS NOT TRUE
 ORDER BY 3"""
 
 AUTO_BYTES = 100 << 20  # as in kafka.relay_choose_stored()
@@ -75,7 +86,11 @@ def list_source_tables(conninfo: str, relay: Relay, with_leaves: bool) -> list[S
             connection.execute("SET TRANSACTION READ ONLY; SET LOCAL search_path = pg_catalog, pg_temp; "
                                "SET LOCAL statement_timeout = '30s'; SET LOCAL lock_timeout = '2s'; "
                                "SET LOCAL jit = off")
-            rows = connection.execute(LIST_TABLES, [with_leaves, relay.include, relay.exclude])
+            rows = connection.execute(LIST_TABLES, {
+                "with_leaves": with_leaves, "include": relay.include, "exclude": relay.exclude,
+                "generated": relay.options.get("generated_columns") is not False,
+                "takes_index": all(relay.options.get(key) is not False
+                                   for key in ("set_replica_identity", "event_triggers"))})
             return [SourceTable(*row) for row in rows]
     except psycopg.Error as error:
         # libpq's own messages may quote a part of a malformed password.

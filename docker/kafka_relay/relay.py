@@ -9,9 +9,10 @@ from .guards import object_to_exclude, object_to_removal
 from .lost_relay import LostRelay
 from .options import Options, find_changes, make_digest, make_resets, omit, show
 from .permission import Objection
+from .pipeline import CONNECTOR
 from .problems import Problem, format_message, log, refuse_key
 from .session import Session, SqlProblem
-from .settings import SOURCE_KEYS, Relay, Settings
+from .settings import OF_TAKEOVER, SOURCE_KEYS, Relay, Settings
 from .volume import has_access
 
 # A plan shows these options of a new relay also if they have their defaults.
@@ -94,8 +95,10 @@ class RelayStep:
         if self.keeps_address or conninfo_to_dict(self.conninfo) == conninfo_to_dict(self.present_conninfo or ""):
             self.conninfo = self.present_conninfo
 
-        # Only create_relay() takes "adopt".
+        # Only create_relay() takes "adopt". A takeover outlasts the setting "connector".
         self.options = omit(self.wanted.options, ["adopt"])
+        if any(each.get(CONNECTOR) for each in [self.memory, *self.memory.get("pipelines", {}).values()]):
+            self.options = OF_TAKEOVER | self.options
 
     def check_identity(self) -> None:
         name = self.row.get("name")
@@ -151,8 +154,8 @@ class RelayStep:
         return self.list_unmatched(self.wanted.include, self.wanted.exclude) if self.changes_patterns() else {}
 
     def list_gaining_identity(self) -> dict[str, str]:
-        """Returns the copies that pipelines can send once "set_replica_identity" is on, each with its name."""
-        is_switched_on = self.row and self.find_changes().get("set_replica_identity") is True
+        """Returns the copies that pipelines may send once "set_replica_identity" is on, each with its name."""
+        is_switched_on = self.row and self.find_changes().get("set_replica_identity", False) is not False
         return dict(self.session.run(LIST_KEYLESS)) if is_switched_on else {}
 
     def list_objections(self) -> list[Objection]:
@@ -191,8 +194,7 @@ class RelayStep:
         if not self.will_adopt(conninfo):
             return None
         lost = LostRelay(self.session, self.wanted, conninfo, defaults.OF_RELAY | self.options)
-        self.old_defaults = self.session.fetch("SELECT old_defaults FROM kafka.convert_options('relay', %s, %s)",
-                                               self.wanted.options, lost.note)
+        self.old_defaults = lost.old_defaults
         self.present |= self.old_defaults
         return lost
 

@@ -27,6 +27,9 @@ Part = TypeVar("Part")
 
 SWITCHES = {"yes": True, "on": True, "no": False, "off": False}
 
+# The relay's defaults if a pipeline takes over from a connector, which alters no table
+OF_TAKEOVER = {"set_replica_identity": False}
+
 # The keys of a pipeline that are no options of the extension
 OWN_KEYS = *variables.OF_PIPELINE.values(), "debezium_version"
 
@@ -327,4 +330,6 @@ class Inputs:
         codes = attempt(self.read_allowed)
         if problems or relay is None or kafka is None or url is None or access is None or pipelines is None:
             raise Problems(problems)
+        if any(each.connector for each in pipelines):
+            relay.options = OF_TAKEOVER | relay.options
         return Settings(name_origin(), url, access, relay, kafka, pipelines, codes)

@@ -36,8 +36,8 @@ STAND_INS = {"bootstrap.servers": "kafka.invalid:9092", "mask_key": "x" * 32,
 # These need the source, or the name of the relay's machine.
 NOT_JUDGED = "tables", "start_slot", "continue_source", "hosts"
 
-# The extension first checks each option alone, at the end these two, and only then whether the options fit together.
-REFUSED_ON_RELAY = "origin", "generated_columns"
+# The extension first checks each option alone, at the end this one, and only then whether the options fit together.
+REFUSED_ON_RELAY = "origin"
 NOT_SUPPORTED = "0A000"
 
 # An outbox can have these options, but not by a rule.
@@ -157,9 +157,9 @@ class PipelineJudge:
         return None
 
     def find_error_alone(self, options: Options) -> SqlProblem | None:
-        if any(key in options for key in REFUSED_ON_RELAY):
+        if REFUSED_ON_RELAY in options:
             return self.find_error(options)
-        error = self.find_error(options | {"generated_columns": True})
+        error = self.find_error(options | {REFUSED_ON_RELAY: "none"})
         return error if error and error.sqlstate != NOT_SUPPORTED else None
 
     def locate_error(self, find_error: Callable[[Options], SqlProblem | None], options: Options) -> list[Problem]:

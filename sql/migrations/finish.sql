@@ -14,7 +14,9 @@ CREATE OR REPLACE TRIGGER convert_pipeline BEFORE INSERT OR UPDATE ON kafka.pipe
 	FOR EACH ROW WHEN (NEW.old_defaults IS NULL) EXECUTE FUNCTION kafka.convert_pipeline();
 ALTER TABLE kafka.pipeline ENABLE ALWAYS TRIGGER convert_pipeline;
 UPDATE kafka.pipeline SET old_defaults = NULL WHERE old_defaults IS NULL;
-UPDATE kafka.relay r SET old_defaults = (kafka.convert_options('relay', '{}', pg_catalog.to_jsonb(r))).old_defaults
+UPDATE kafka.relay r SET (options, old_defaults) = (
+	SELECT r.options || (c.old_defaults - '{store, confirm}'::text[]), c.old_defaults
+	FROM kafka.convert_options('relay', '{}', pg_catalog.to_jsonb(r)) c)
 WHERE old_defaults IS NULL;
 
 -- Drops the functions and procedures that are gone.  A successor gets what an administrator has granted or revoked.

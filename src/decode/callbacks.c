@@ -220,7 +220,7 @@ truncate_tables(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, int nrelatio
 		Oid			relid = RelationGetRelid(relations[i]);
 
 		/* After TRUNCATE ONLY a record would make consumers forget the children's rows.  The session has warned. */
-		if (!tk_has_children_beyond(tk_pipeline->definition->pipeline_id, relid, truncated))
+		if (!tk_has_children_beyond(tk_pipeline->definition, relid, truncated))
 			tk_decode_row(&tuples);
 	}
 	list_free(truncated);

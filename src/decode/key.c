@@ -19,6 +19,7 @@
 #include "server/catalog/proposals.h"
 #include "server/relayed/copy_options.h"
 #include "server/runtime/process.h"
+#include "server/table/children.h"
 #include "server/table/table_shape.h"
 
 #define ROW_OPERATIONS (TK_OP_INSERT | TK_OP_UPDATE | TK_OP_DELETE)
@@ -147,7 +148,9 @@ tk_find_key_risks(const TkRelation *relation, Relation root, Relation leaf, int 
 	risks.uniqueness = tk_key_uniqueness(root, leaf, key);
 
 	/* The parent's index doesn't cover its children. */
-	if (entry != NULL && entry->children && root->rd_rel->relkind == RELKIND_RELATION)
+	if (root->rd_rel->relkind == RELKIND_RELATION &&
+		((entry != NULL && entry->children) || leaf != root ||
+		 tk_sent_children(tk_pipeline->definition, RelationGetRelid(root)) != NIL))
 		risks.uniqueness = Min(risks.uniqueness, TK_UNIQUE_IN_LEAF);
 
 	/* If an operation isn't sent, the topic differs from the table anyway. */

@@ -33,6 +33,7 @@
 #include "server/invalidation.h"
 #include "server/pg_compat.h"
 #include "server/relayed/copy_options.h"
+#include "server/table/children.h"
 #include "server/table/generated_columns.h"
 #include "server/table/hypertables.h"
 #include "server/table/table_key.h"
@@ -346,7 +347,8 @@ has_hidden_key(const TkRelation *relation)
 static bool
 holds_batches(Relation relation)
 {
-	return tk_seems_to_hold_batches(RelationGetRelid(relation)) && tk_publishes_schema(RelationGetNamespace(relation));
+	return tk_seems_to_hold_batches(RelationGetRelid(relation)) &&
+		(tk_sends_unmatched_children(tk_pipeline->definition) || tk_publishes_schema(RelationGetNamespace(relation)));
 }
 
 /* The description belongs to the caller's memory context until it is complete, so an error leaves nothing behind. */

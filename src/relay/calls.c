@@ -281,6 +281,8 @@ change_options(TkRelay *relay, const char *given)
 						 "each true or false, with their defaults: %s", TK_RELAY_DEFAULT_OPTIONS)));
 	relay->options = tk_text_at(tk_relay_query("SELECT $1::jsonb || jsonb_strip_nulls($2::jsonb || $3::jsonb)",
 											   TK_ARGS(TK_RELAY_DEFAULT_OPTIONS, relay->options, given)), 0, 0);
+	relay->old_defaults = tk_text_at(tk_relay_query("SELECT $1::jsonb - ARRAY(SELECT jsonb_object_keys($2::jsonb))",
+													TK_ARGS(relay->old_defaults, given)), 0, 0);
 }
 
 static void
@@ -331,24 +333,13 @@ check_new_relay(TkRelay *relay)
 				 errhint("%s", tk_text_at(lacks, 0, 1))));
 }
 
-/* Gives a successor the old defaults of the lost relay, except those that "given" names, and returns them as JSON. */
-static const char *
-inherit_old_defaults(TkRelay *relay, const char *given)
-{
-	TkTextRows	kept = tk_relay_query("SELECT old_defaults FROM kafka.convert_options('relay', $1::jsonb, $2::jsonb)",
-									  TK_ARGS(given, relay->lost_note != NULL ? relay->lost_note : "{}"));
-
-	(void) take_own_options(relay, tk_text_at(kept, 0, 0));
-	return tk_text_at(kept, 0, 0);
-}
-
 /* The row is durable before anything is made at the source, so that somebody can always remove that. */
 static void
-define_relay(const TkRelay *relay, const char *old_defaults)
+define_relay(const TkRelay *relay)
 {
 	(void) tk_relay_query("INSERT INTO kafka.relay (name, include, exclude, old_defaults) "
 						  "VALUES ($1, $2, $3, $4::jsonb)",
-						  TK_ARGS(relay->name, relay->include, relay->exclude, old_defaults));
+						  TK_ARGS(relay->name, relay->include, relay->exclude, relay->inherited));
 	store_options(relay);
 	if (relay->adopts)
 		(void) tk_relay_query("UPDATE kafka.relay SET adoption = '{}'", TK_NO_ARGS);
@@ -387,11 +378,12 @@ is_repeated_call(const TkRelay *relay)
 	const TkRelay *existing = tk_load_relay();
 
 	return existing != NULL && existing->created && existing->conninfo != NULL && relay->conninfo != NULL &&
-		strcmp(existing->conninfo, relay->conninfo) == 0 && strcmp(existing->options, relay->options) == 0 &&
-		existing->login == relay->login &&
+		strcmp(existing->conninfo, relay->conninfo) == 0 && existing->login == relay->login &&
 		tk_relay_query("SELECT FROM kafka.relay WHERE unfinished AND store = $4::jsonb "
-					   "AND (name, include, exclude) IS NOT DISTINCT FROM ($1, $2, $3)",
-					   TK_ARGS(relay->name, relay->include, relay->exclude, relay->store)).nrows > 0;
+					   "AND (name, include, exclude) IS NOT DISTINCT FROM ($1, $2, $3) "
+					   "AND $5::jsonb || $6::jsonb = $7::jsonb",
+					   TK_ARGS(relay->name, relay->include, relay->exclude, relay->store, relay->options,
+							   existing->old_defaults, existing->options)).nrows > 0;
 }
 
 static void
@@ -483,14 +475,13 @@ tk_create_relay(PG_FUNCTION_ARGS)
 	const char *name = begin_call(fcinfo, "create_relay()", true);
 	MemoryContext context = CurrentMemoryContext;
 	TkRelay    *relay = make_named_relay(name);
-	const char *given = get_options(fcinfo, 4);
-	const char *old_defaults;
 
+	relay->given = get_options(fcinfo, 4);
 	(void) take_own_options(relay, TK_RELAY_OWN_DEFAULTS);
 	relay->conninfo = get_text(fcinfo, 1);
 	relay->include = get_text(fcinfo, 2);
 	change_patterns(relay, NULL, get_text(fcinfo, 3));
-	change_options(relay, given);
+	change_options(relay, relay->given);
 	if (is_repeated_call(relay))
 	{
 		finish_creation(name, true);
@@ -500,10 +491,10 @@ tk_create_relay(PG_FUNCTION_ARGS)
 	take_over_from_supervisor();
 	check_new_relay(relay);
 	tk_check_source(relay);
-	old_defaults = inherit_old_defaults(relay, given);
+	(void) take_own_options(relay, relay->inherited);
 	if (!tk_try_lock_relay(TK_RELAY_CREATOR))
 		elog(ERROR, "another session is creating a relay");
-	define_relay(relay, old_defaults);
+	define_relay(relay);
 	PG_TRY();
 	{
 		build_relay(name);

@@ -19,6 +19,10 @@
 #include "server/relayed/relay_copies.h"
 #include "server/runtime/process.h"
 
+/* The options that the source knows too, whose defaults are $2 */
+#define SHARED(options) \
+	"(SELECT coalesce(jsonb_object_agg(key, value), '{}') FROM jsonb_each(" options ") WHERE $2::jsonb ? key)"
+
 TkRelay *
 tk_make_relay(const char *name)
 {
@@ -28,7 +32,18 @@ tk_make_relay(const char *name)
 	relay->prefix = psprintf(TK_RELAY_PREFIX "%s", name);
 	relay->include = ".*";
 	relay->options = TK_RELAY_DEFAULT_OPTIONS;
+	relay->old_defaults = relay->given = relay->inherited = "{}";
 	return relay;
+}
+
+void
+tk_keep_old_defaults(TkRelay *relay, const char *old_defaults)
+{
+	TkTextRows	rows = tk_relay_query("SELECT $1::jsonb || kept, kept FROM " SHARED("$3::jsonb") " s (kept)",
+									  TK_ARGS(relay->options, TK_RELAY_DEFAULT_OPTIONS, old_defaults));
+
+	relay->options = tk_text_at(rows, 0, 0);
+	relay->old_defaults = tk_text_at(rows, 0, 1);
 }
 
 TkRelay *
@@ -44,7 +59,7 @@ tk_load_relay(void)
 						  "WHERE srsubid = s.oid AND srrelid = to_regclass($1 || r.name || '.message')), "
 						  "$2::jsonb || coalesce(r.options, '{}') - 'login', r.role, r.confirm = 'kafka', "
 						  "r.adoption ? 'streams', r.adoption ->> 'described', r.released <> 'null', "
-						  "r.options ->> 'login' = 'aws' "
+						  "r.options ->> 'login' = 'aws', " SHARED("r.old_defaults") " "
 						  "FROM kafka.relay r LEFT JOIN pg_subscription s ON s.subname = $1 || r.name "
 						  "AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())",
 						  TK_ARGS(TK_RELAY_PREFIX, TK_RELAY_DEFAULT_OPTIONS));
@@ -67,6 +82,7 @@ tk_load_relay(void)
 	relay->backlog_end = tk_parse_lsn(tk_text_at(rows, 0, 13));
 	relay->is_released = tk_bool_at(rows, 0, 14);
 	relay->login = tk_bool_at(rows, 0, 15) ? TK_LOGIN_AWS : TK_LOGIN_PASSWORD;
+	relay->old_defaults = tk_text_at(rows, 0, 16);
 	return relay;
 }
 

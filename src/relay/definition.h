@@ -13,7 +13,8 @@
 
 /* The defaults of a relay's options: of those that only the relay knows, and of those that its source knows too */
 #define TK_RELAY_OWN_DEFAULTS "{\"store\": \"auto\", \"confirm\": \"kafka\", \"adopt\": true}"
-#define TK_RELAY_DEFAULT_OPTIONS "{\"event_triggers\": true, \"set_replica_identity\": false}"
+#define TK_RELAY_DEFAULT_OPTIONS \
+	"{\"children\": true, \"event_triggers\": true, \"generated_columns\": true, \"set_replica_identity\": null}"
 
 /* A relay that reaches its source sends a heartbeat this often. */
 #define TK_HEARTBEAT_MS 2000
@@ -29,13 +30,15 @@ typedef struct TkRelay
 	const char *include;
 	const char *exclude;		/* or NULL */
 	const char *options;		/* those that the source knows too, as JSON with the defaults */
+	const char *old_defaults;	/* those among them that an earlier release has had as defaults */
 	const char *store;			/* that option as JSON, if a call has given it */
 	const char *role;			/* with which it logs in at the source; NULL: that is the administrator */
 	bool		created;
 	bool		confirms_kafka;
 	bool		adopts;			/* it takes the slot of a lost relay, and has not passed that slot's backlog yet */
 	bool		awaits_heirs;	/* ... and its stream must not begin yet */
-	const char *lost_note;		/* in create_relay(): that relay's note on itself, or NULL */
+	const char *given;			/* in create_relay(): the options of the call */
+	const char *inherited;		/* ... and all old defaults of the lost relay that the call doesn't name */
 	XLogRecPtr	backlog_end;
 	bool		is_released;	/* it has no stream while its source is upgraded */
 	Oid			subscription;	/* Invalid: somebody has dropped it */
@@ -56,6 +59,9 @@ extern TkRelay *tk_load_relay(void);
 
 /* Returns a relay that isn't stored, with TK_RELAY_DEFAULT_OPTIONS. */
 extern TkRelay *tk_make_relay(const char *name);
+
+/* Puts old defaults over the relay's options.  Passes over those that only the relay knows. */
+extern void tk_keep_old_defaults(TkRelay *relay, const char *old_defaults);
 
 /* Raises an error unless the database has a relay of this name. */
 extern TkRelay *tk_require_relay(const char *name);

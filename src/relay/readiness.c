@@ -194,9 +194,20 @@ tk_relay_list_source(PG_FUNCTION_ARGS)
 	return listing;
 }
 
+static void
+inherit_old_defaults(TkSource *source, TkRelay *relay)
+{
+	const char *note = tk_text_at(tk_ask_source(source, relay, FIND_LOST_NOTE, TK_NO_ARGS), 0, 0);
+	TkTextRows	kept = tk_relay_query("SELECT old_defaults FROM kafka.convert_options('relay', $1::jsonb, $2::jsonb)",
+									  TK_ARGS(relay->given, note != NULL ? note : "{}"));
+
+	relay->inherited = tk_text_at(kept, 0, 0);
+	tk_keep_old_defaults(relay, relay->inherited);
+}
+
 /* Has a relay claimed the objects at the source?  Raises an error if that relay can't be adopted. */
 static bool
-has_lost_relay(TkSource *source, const TkRelay *relay)
+has_lost_relay(TkSource *source, TkRelay *relay)
 {
 	if (!has_claimed_objects(source, relay))
 		return false;
@@ -206,6 +217,7 @@ has_lost_relay(TkSource *source, const TkRelay *relay)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot adopt relay \"%s\", because this database has pipelines", relay->name),
 				 errhint("Create the relay in an empty database, and its pipelines afterwards.")));
+	inherit_old_defaults(source, relay);
 	if (!tk_takes_other_settings())
 		tk_require_same_settings(source, relay);
 	return true;
@@ -222,8 +234,6 @@ check_name_is_free(TkSource *source, TkRelay *relay)
 									  FIND_NAMESAKES("pg_namespace WHERE nspname = 'kafka_relay_NAME'"), TK_NO_ARGS);
 
 	relay->adopts = may_adopt && has_lost_relay(source, relay);
-	if (relay->adopts)
-		relay->lost_note = tk_text_at(tk_ask_source(source, relay, FIND_LOST_NOTE, TK_NO_ARGS), 0, 0);
 	if (found.nrows > 0 && !relay->adopts)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),

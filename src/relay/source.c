@@ -65,6 +65,16 @@
 
 #define SETTINGS "jsonb_build_object('include', $1::text, 'exclude', nullif($2, '')) || $3::jsonb"
 
+/*
+ * The source's settings as claim() puts them in force.  The administrator's script may know neither of the relay's old
+ * defaults, which are $4, nor of a takeover, which turns the default of set_replica_identity off.
+ */
+#define SOURCE_SETTINGS \
+	"(SELECT s || ($4::jsonb - k) || CASE WHEN s -> k = 'null' AND $3::jsonb -> k = 'false' " \
+	"THEN jsonb_build_object(k, false) ELSE '{}' END " \
+	"FROM kafka_relay_NAME.settings() s, CAST('set_replica_identity' AS text) k)"
+#define SETTINGS_OF(relay) TK_ARGS((relay)->include, (relay)->exclude, (relay)->options, (relay)->old_defaults)
+
 #define SCRIPT_HEAD \
 	"-- Prepares a source for the relay \"%s\" of transactional_kafka.  Run it in the source's database, as the\n" \
 	"-- administrator.  It creates the schema %s and event triggers.  The relay adds publications and a slot.\n" \
@@ -249,8 +259,8 @@ tk_require_prepared_source(TkSource *source, const TkRelay *relay, const char *r
 	tk_ask_source(source, relay, IS_PREPARED, TK_NO_ARGS).nrows > 0 &&
 	!tk_is_outdated_source(tk_read_source_version(source, relay));
 
-	if (!is_prepared || tk_ask_source(source, relay, "SELECT WHERE kafka_relay_NAME.settings() = " SETTINGS,
-									  TK_ARGS(relay->include, relay->exclude, relay->options)).nrows == 0)
+	if (!is_prepared || tk_ask_source(source, relay, "SELECT WHERE " SOURCE_SETTINGS " = " SETTINGS,
+									  SETTINGS_OF(relay)).nrows == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 is_prepared ? errmsg("the source is prepared for other patterns or options") :
@@ -286,8 +296,8 @@ tk_require_same_settings(TkSource *source, const TkRelay *relay)
 
 	if (tk_has_source_settings(tk_read_source_version(source, relay)))
 		other = tk_ask_source(source, relay, "SELECT format('include => %L, exclude => %L', s ->> 'include', "
-							  "s ->> 'exclude'), s - 'include' - 'exclude' FROM kafka_relay_NAME.settings() s "
-							  "WHERE s <> " SETTINGS, TK_ARGS(relay->include, relay->exclude, relay->options));
+							  "s ->> 'exclude'), s - 'include' - 'exclude' FROM " SOURCE_SETTINGS " o (s) "
+							  "WHERE s <> " SETTINGS, SETTINGS_OF(relay));
 	if (other.nrows > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
@@ -353,7 +363,8 @@ void
 tk_install_at_source(TkSource *source, const TkRelay *relay)
 {
 	const char *role = tk_check_installable(source, relay);
-	const char *claim = psprintf("SELECT kafka_relay_NAME.claim(%s);", quote_literal_cstr(relay->id));
+	const char *claim = psprintf("SELECT kafka_relay_NAME.claim(%s, %s);", quote_literal_cstr(relay->id),
+								 quote_literal_cstr(relay->options));
 
 	if (role == NULL)
 		(void) tk_source_query(source, make_script(relay, NULL, psprintf("%s" TK_ENABLE_TRIGGERS "\n", claim)),

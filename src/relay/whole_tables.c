@@ -46,8 +46,20 @@
 #define DESCRIBE_IN_SNAPSHOT \
 	"SAVEPOINT locked; SET LOCAL idle_in_transaction_session_timeout = '30s'; " \
 	"SELECT format('%%I.%%I', d ->> 'schema', d ->> 'name'), " DIGEST_OF("%1$s") ", d -> 'file', " \
-	"jsonb_build_array(d -> 'columns', d -> 'membership') " \
+	"jsonb_build_array(d -> 'columns', d -> 'membership'), d @? '$.columns.inputs.type()' " \
 	"FROM kafka_relay_NAME.describe_table(%1$s) d WHERE d ->> 'is' = 'table'"
+
+/* Finds an index or statistics whose expression has a function or type that a role other than a superuser controls. */
+#define FIND_OWNERS_CODE \
+	"SELECT pg_describe_object(classid, objid, 0) FROM pg_depend WHERE (classid, objid) IN (" \
+	"SELECT 'pg_class'::regclass, indexrelid FROM pg_index WHERE indrelid = $1 " \
+	"AND num_nonnulls(indexprs, indpred) > 0 " \
+	"UNION ALL SELECT 'pg_statistic_ext'::regclass, oid FROM pg_statistic_ext WHERE stxrelid = $1) " \
+	"AND (refclassid, refobjid) IN (" \
+	"SELECT 'pg_proc'::regclass, p.oid FROM pg_proc p JOIN pg_roles r ON r.oid = proowner WHERE NOT rolsuper " \
+	"UNION ALL SELECT 'pg_operator'::regclass, o.oid FROM pg_operator o JOIN pg_roles r ON r.oid = oprowner " \
+	"WHERE NOT rolsuper UNION ALL SELECT 'pg_type'::regclass, oid FROM pg_type WHERE typtype NOT IN ('b', 'e')) " \
+	"AND NOT pg_has_role((SELECT relowner FROM pg_class WHERE oid = $1), current_user, 'MEMBER') LIMIT 1"
 
 typedef struct Attempt
 {
@@ -83,7 +95,26 @@ list_attempts(const TkRelay *relay, bool differing)
 }
 
 /*
- * If the snapshot has another description than the copy, an event trigger has missed a command.  This form of COPY
+ * Only a query can read generated columns.  Its planner evaluates constant parts of the table's index expressions, so
+ * we refuse a table whose owner could run code that way with our rights.
+ */
+static char *
+compose_copy_of_query(const TkDoubt *doubt, const char *name)
+{
+	const char *code = tk_text_at(tk_source_query(tk_control, FIND_OWNERS_CODE, TK_ARGS(doubt->source_oid)), 0, 0);
+
+	if (code != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("reading the generated columns of table %s could run code of its owner in %s", name, code),
+				 errhint("CALL kafka.alter_relay(%s, options => '{\"generated_columns\": false}') leaves such columns "
+						 "out.", quote_literal_cstr(doubt->relay->name))));
+	(void) tk_source_query(reader, "SET LOCAL constraint_exclusion = off", TK_NO_ARGS);
+	return psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT", tk_quote_names(doubt->table.columns), name);
+}
+
+/*
+ * If the snapshot has another description than the copy, an event trigger has missed a command.  The plain form of COPY
  * plans no query and refuses a view, so it runs no code of the table's owner.
  */
 static void
@@ -105,8 +136,11 @@ begin_reading(Attempt *attempt)
 										 "SELECT WHERE to_regclass(%s)::oid = %s", name, quote_literal_cstr(name),
 										 doubt->source_oid), TK_NO_ARGS).nrows == 0)
 		tk_raise_changed();
-	tk_begin_source_copy(reader, psprintf("COPY %s %s TO STDOUT", name, doubt->table.columns == NIL ? "" :
-										  psprintf("(%s)", tk_quote_names(doubt->table.columns))));
+	if (tk_bool_at(found, 0, 4))
+		tk_begin_source_copy(reader, compose_copy_of_query(doubt, name));
+	else
+		tk_begin_source_copy(reader, psprintf("COPY %s %s TO STDOUT", name, doubt->table.columns == NIL ? "" :
+											  psprintf("(%s)", tk_quote_names(doubt->table.columns))));
 }
 
 static bool

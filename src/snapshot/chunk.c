@@ -220,7 +220,7 @@ tk_open_chunk_table(Oid relid, Relation *rel)
 	if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(relid)))
 		return TK_CHUNK_GONE;
 	foreach(lc, get_rel_relispartition(relid) ? get_partition_ancestors(relid) :
-			tk_sending_ancestors(tk_pipeline->definition->pipeline_id, relid))
+			tk_sending_ancestors(tk_pipeline->definition, relid))
 	{
 		if (!ConditionalLockRelationOid(lfirst_oid(lc), AccessShareLock))
 			return TK_CHUNK_LOCKED;

@@ -32,6 +32,9 @@ static const char *const fixed_options[][2] = {
 	{"toast", "placeholder"}
 };
 
+/* A connector sends neither generated columns nor a child's rows as its parent's, and alters no table. */
+static const char *const options_turned_off[] = {"children", "generated_columns", "set_replica_identity"};
+
 static void
 translate_names(TkConnector *c)
 {
@@ -49,6 +52,8 @@ translate_values(TkConnector *c)
 {
 	for (size_t i = 0; i < lengthof(fixed_options); i++)
 		tk_add_option(c, NULL, fixed_options[i][0], tk_write_string(fixed_options[i][1]));
+	for (size_t i = 0; i < lengthof(options_turned_off); i++)
+		tk_add_option(c, NULL, options_turned_off[i], "false");
 	for (size_t i = 0; i < lengthof(modes); i++)
 	{
 		const char *word = tk_take_word(c, modes[i].setting, modes[i].words);

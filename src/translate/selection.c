@@ -421,8 +421,8 @@ limit_to_inserts(TkConnector *c)
 	if (c->listed_by == NULL && (c->operations & TK_OP_INSERT) && (c->operations & (TK_OP_UPDATE | TK_OP_DELETE)))
 		tk_add_note(c, psprintf("A later table without a primary key or another replica identity IS NOT SENT, although "
 								"the connector sends its inserts. It gives the warning not_sent. The %s option "
-								"set_replica_identity alters and sends such a table, but its earlier rows may need "
-								"kafka.resync.", c->source != NULL ? "relay's" : "pipeline's"));
+								"set_replica_identity, if true, alters and sends such a table, but its earlier rows "
+								"may need kafka.resync.", c->source != NULL ? "relay's" : "pipeline's"));
 }
 
 /*

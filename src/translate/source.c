@@ -149,8 +149,9 @@ translate_snapshot(TkConnector *c)
 		tk_add_note(c, RESTARTS);
 	}
 
-	/* A connector never sends a row again by itself, and deletes no key without a DELETE. */
+	/* A connector sends no row again by itself, deletes no key without a DELETE, and knows no swap of tables. */
 	tk_add_option(c, NULL, "auto_repair", tk_write_string("off"));
+	tk_add_option(c, NULL, "follow", tk_write_string("table"));
 	if (!copies)
 	{
 		tk_add_option(c, NULL, "snapshot", tk_write_string("none"));

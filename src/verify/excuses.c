@@ -58,19 +58,17 @@ expects_stale_keys(const TkComparison *c)
 	return c->seen_kept_keys != NIL || (kinds & TK_WARNING_BIT(TK_WARNING_TRUNCATED)) != 0;
 }
 
-/* By default a compacted topic gets no placeholders, because the pipeline fetches the values (decode/missing.c). */
 void
 tk_choose_excuses(TkComparison *c, bool may_be_rewritten)
 {
 	const TkRow *topic = tk_find_written_topic(tk_pipeline->definition, c->topic);
 	bool		is_compacted = topic != NULL && DatumGetBool(tk_get_value(topic, "compacted"));
-	TkToastMode toast = tk_pipeline->options->toast;
 	TkExcuses  *excuses = &c->excuses;
 
 	excuses->has_no_snapshot = !tk_pipeline->options->snapshot || has_cancelled_snapshot(c);
 	excuses->may_be_compacted = is_compacted || topic == NULL || tk_is_null(topic, "compacted");
-	excuses->allows_placeholders = (toast == TK_TOAST_PLACEHOLDER || (toast == TK_TOAST_DEFAULT && !is_compacted)) &&
-		!may_be_rewritten && (c->warned_kinds & TK_WARNING_BIT(TK_WARNING_VALUE_MISSING)) == 0;
+	excuses->allows_placeholders = tk_pipeline->options->toast == TK_TOAST_PLACEHOLDER && !may_be_rewritten &&
+		(c->warned_kinds & TK_WARNING_BIT(TK_WARNING_VALUE_MISSING)) == 0;
 	excuses->may_be_rewritten = may_be_rewritten;
 	excuses->expects_stale_keys = expects_stale_keys(c);
 }

@@ -13,6 +13,7 @@
 #include "server/runtime/clock.h"
 #include "server/runtime/table_changes.h"
 #include "sql/auto_join/identities.h"
+#include "sql/auto_join/identity_choice.h"
 #include "worker/identity_retry.h"
 
 #define PAUSE_US TK_PAUSE(INT64CONST(1000000))
@@ -27,7 +28,7 @@ tk_watch_identities(void)
 	uint32		changes;
 	int64		begun;
 
-	if (!tk_pipeline->options->set_replica_identity)
+	if (!tk_sets_identities(tk_pipeline->definition))
 		return;
 	changes = tk_count_table_changes(tk_pipeline->entry);
 	if ((done && changes == seen) || tk_now_us() < due_us)

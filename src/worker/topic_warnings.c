@@ -93,7 +93,7 @@ warn_of_compaction(const TkSentTable *table, const char *topic)
 
 	warning.members = tk_filter_oids(tk_filter_oids(tk_sent_leaves(table), may_have_placeholders), tk_has_rows);
 	warning.reason = psprintf("topic \"%s\" has become compacted, so it loses the TOASTed values of table %s "
-							  "that earlier updates were sent without", topic, name);
+							  "that earlier updates may have been sent without", topic, name);
 	if (warning.members != NIL)
 		tk_warn(table->d, &warning);
 }
@@ -125,6 +125,8 @@ tk_warn_of_changed_topic(const TkSentTable *table, const char *topic, int partit
 		warn_of_expiry(table, topic);
 	if (change->had_partitions > 0 && (table->operations & (TK_OP_UPDATE | TK_OP_DELETE)) != 0 && has_key(table))
 		warn_of_partitions(table, topic, partitions, change->had_partitions);
-	if (change->newly_compacted && (table->operations & TK_OP_UPDATE) != 0 && table->options->toast == TK_TOAST_DEFAULT)
+
+	/* The topic may have placeholders from a time with another option or another default. */
+	if (change->newly_compacted && (table->operations & TK_OP_UPDATE) != 0 && table->options->toast == TK_TOAST_FETCH)
 		warn_of_compaction(table, topic);
 }

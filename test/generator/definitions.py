@@ -19,7 +19,7 @@ OUTBOX = {"topic": "{}.events", "id": "id", "key": "p", "payload": "u"}
 # Options of a pipeline that are chosen independently, each with its probability
 PIPELINE_OPTIONS = [
     (0.4, {"set_replica_identity": True}), (0.2, {"topic_config": {"cleanup.policy": "compact"}}),
-    (0.3, {"generated_columns": True}), (0.15, {"default_key": "primary_key"}), (0.07, {"partitions": "leaf"}),
+    (0.3, {"generated_columns": False}), (0.15, {"default_key": "primary_key"}), (0.07, {"partitions": "leaf"}),
     (0.1, {"skip_unchanged": True}), (0.2, {"scalars": "debezium"}), (0.2, {"undeliverable": "dead_letter"}),
     (0.1, {"key_format": "json", "bare_key": True}), (0.1, {"key_format": "string"}), (0.05, {"rename": {"v": "u"}}),
     (0.1, {"snapshot": "none"}), (0.05, {"snapshot_metadata": True}), (0.05, {"transaction_metadata": True}),

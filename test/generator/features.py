@@ -13,7 +13,7 @@ FEATURES = CHECKS | ONLY_WITH_RELAY | {
     # rounds
     "plain_envelope", "debezium_scalars", "connect_schemas", "avro", "backward", "protobuf", "json_schema",
     "no_tombstones", "transaction_metadata", "concurrent_checkpoints", "send_truncate", "resend_history",
-    "toast_fetch", "compacted", "send_generated", "follow_name", "publication", "all_tables", "patterns", "pgoutput",
+    "placeholders", "compacted", "omit_generated", "follow_name", "publication", "all_tables", "patterns", "pgoutput",
     "spill", "held_start", "pause", "terminate", "failpoint", "crash",
     # tables
     "odd_names", "colliding_names", "toasted", "generated_columns", "special_numbers", "negative_scale", "many_rows",
@@ -40,9 +40,10 @@ def read_list(variable):
     return names
 
 
-# A relay refuses generated columns, and PostgreSQL refuses SET UNLOGGED for the tables that it publishes. A publication
-# for all tables would have the relay's own. With a relay the first snapshots end before the first changes.
-NOT_WITH_RELAY = {"send_generated", "unlogged", "unlogged_partition", "all_tables", "held_start"}
+# Rounds with a relay always omit generated columns, which only newer sources publish. PostgreSQL refuses SET UNLOGGED
+# for the tables that a relay publishes. A publication for all tables would have the relay's own. With a relay the first
+# snapshots end before the first changes.
+NOT_WITH_RELAY = {"omit_generated", "unlogged", "unlogged_partition", "all_tables", "held_start"}
 HAS_RELAY = bool(os.environ.get("TK_RELAY"))
 ENABLED = FEATURES - read_list("TK_WITHOUT") - (NOT_WITH_RELAY if HAS_RELAY else ONLY_WITH_RELAY)
 # A relay's rounds have these features more often, by this factor.

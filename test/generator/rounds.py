@@ -20,7 +20,7 @@ import verdict
 import verification
 from consumer import Topics
 from database import Session, SqlError, literal
-from features import ENABLED, Dice
+from features import ENABLED, HAS_RELAY, Dice
 from formats import Reader
 from registry import Registry
 from scenario import DESCRIBE, Scenario, json_literal
@@ -129,7 +129,7 @@ class Round:
         self.plain = dice.maybe("plain_envelope", 0.3)
         self.debezium_scalars = dice.maybe("debezium_scalars", 0.3)
         self.compacted = dice.maybe("compacted", 0.15)
-        self.sends_generated = dice.maybe("send_generated", 0.4)
+        self.sends_generated = not dice.maybe("omit_generated", 0.3) and not HAS_RELAY
         self.connect_schemas = dice.maybe("connect_schemas", 0.15 * (self.format == "json"))
         options = {
             "format": self.format != "json" and self.format,
@@ -141,9 +141,8 @@ class Round:
             "operations": dice.maybe("send_truncate", 0.3 * (not self.compacted))
             and ["insert", "update", "delete", "truncate"],
             "resend_history": dice.maybe("resend_history", 0.3),
-            "toast": dice.maybe("toast_fetch", 0.4 * (not self.compacted)) and "fetch",
+            "toast": dice.maybe("placeholders", 0.4 * (not self.compacted)) and "placeholder",
             "auto_repair": self.auto_repair != "all" and (self.auto_repair or "off"),
-            "generated_columns": self.sends_generated,
             "include": self.membership == "patterns" and [r"s\d+\.(t|renamed|odd.*)"],
             "follow": not dice.maybe("follow_name", 0.5) and "table",
             # The broker's cleaner must leave the records, because the way to the last one is checked too.
@@ -151,7 +150,9 @@ class Round:
             "topic_partitions": self.compacted and 2}
         self.options = {name: value for name, value in options.items() if value}
         self.follows_name = "follow" not in self.options
-        self.fetches = self.compacted or "toast" in self.options
+        self.fetches = "toast" not in self.options
+        if not self.sends_generated:
+            self.options["generated_columns"] = False
         self.tombstones = not self.plain
         if dice.maybe("no_tombstones", 0.1 * (self.tombstones and not self.compacted)):
             self.tombstones = self.options["tombstones"] = False

@@ -219,8 +219,10 @@ def choose_options(author):
     filters = round_.main.version >= 15 and not round_.takes_new_tables
     if identity == "insert_only":
         options["operations"] = ["insert"]
-    if scenario["layout"] == "inheritance_option":
-        options["children"] = True
+    if scenario["layout"] == "inheritance":
+        options["children"] = False
+    elif scenario["layout"] == "inheritance_option" and (round_.membership != "tables" or HAS_RELAY):
+        options["children"] = True  # otherwise no pattern matches the children, so the default sends them
     if identity != "insert_only" and author.maybe("key_option", 0.8 if identity == "deferrable_key" else 0.1):
         options["key"] = scenario["index"][::-1]
     if author.maybe("partition_by", 0.4 if round_.compacted else 0.1):

@@ -22,19 +22,26 @@ LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	by_sql boolean := subject IN ('stored', 'heir');
 	is_relay boolean := subject = 'relay';
+	has_earlier boolean := NOT is_relay OR earlier <> '{}';
 	resyncs boolean := (given ->> 'resync_after_rewrite')::boolean;
 BEGIN
 	SELECT coalesce(nullif(earlier -> 'old_defaults', 'null'), jsonb_object_agg(name, value::jsonb), '{}')
-		- ARRAY(SELECT jsonb_object_keys(given))
 	INTO old_defaults
 	FROM (VALUES
 		('auto_repair', CASE WHEN resyncs THEN '"rows"' ELSE '"off"' END, by_sql),
 		('follow', '"table"', by_sql),
 		('resend_history', 'true', by_sql),
+		('children', 'false', has_earlier),
+		('generated_columns', 'false', has_earlier),
+		('set_replica_identity', 'false', has_earlier AND NOT earlier @> '{"options": {"set_replica_identity": true}}'),
 		('store', 'true', is_relay AND earlier -> 'store' = 'true'),
 		('confirm', '"disk"', is_relay AND earlier ->> 'confirm' = 'disk')
 	) d (name, value, applies)
 	WHERE applies;
+
+	-- A successor that spells an old default out, as the translation of a connector does, has not changed it.
+	old_defaults := old_defaults - ARRAY(SELECT key FROM jsonb_each(given)
+		WHERE subject IN ('stored', 'relay') OR value <> old_defaults -> key);
 
 	-- These options only spell a choice in today's way, or decide the bytes of keys.  So no advice lists them.
 	SELECT coalesce(jsonb_object_agg(name, value), '{}') || old_defaults

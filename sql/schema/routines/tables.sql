@@ -26,6 +26,10 @@ AS 'MODULE_PATHNAME', 'tk_published' LANGUAGE C STRICT STABLE PARALLEL UNSAFE;
 COMMENT ON FUNCTION kafka.published() IS
 'what this database''s pipelines publish now; see the view kafka.pipeline_tables';
 
+CREATE FUNCTION kafka.find_root(pipeline_id integer, child regclass) RETURNS regclass
+AS 'MODULE_PATHNAME', 'tk_find_root' LANGUAGE C STRICT STABLE PARALLEL UNSAFE;
+COMMENT ON FUNCTION kafka.find_root(integer, regclass) IS 'internal: the ancestor as which a pipeline sends a child';
+
 CREATE VIEW kafka.pipeline_tables WITH (security_barrier) AS
 SELECT p.name AS pipeline, t."table", t.topic, t.key, t.columns, pg_catalog.pg_get_expr(t.filter, t."table") AS filter,
 	t.operations,

@@ -1,15 +1,18 @@
 -- identities.sql
 --	  The option set_replica_identity: gives a replica identity to the tables that lack one.
 --
--- A new table gets an identity at once, so that the stream has all changes of its migration.  But a migration often
--- adds the key after the rows, and records that FULL has left without a key would stay in the topic.  So that identity
--- is a provisional FULL, which the copy doesn't take, and pipelines wait for the choice at the commit.  A partition or
--- child gets its real identity at once, because its rows are sent with those of its parent.
+-- If the option isn't set, a table that the patterns match gets only a unique index, when its migration commits.
+--
+-- With true a new table gets an identity at once, so that the stream has all changes of its migration.  But a
+-- migration often adds the key after the rows, and records that FULL has left without a key would stay in the topic.
+-- So that identity is a provisional FULL, which the copy doesn't take, and pipelines wait for the choice at the commit.
+-- A partition or child gets its real identity at once, because its rows are sent with those of its parent.
 --
 -- An older table gets its identity when a migration of it commits, or else from the survey.  An identity that the relay
 -- has given is corrected right after each command.  It is noted as an empty function, like a loan (publishing.sql).
 
 -- A restore gives the tables other OIDs.  So a note also has the OID of one of our tables, and then no longer counts.
+-- "identity" is f or i.  FULL has a second note: p if it is provisional, or r if it only releases an index.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.name_note(relid oid, identity text) RETURNS name LANGUAGE sql STABLE
 RETURN concat_ws('_', 'given', relid, to_regclass('kafka_relay_NAME.heartbeat')::oid, identity);
 
@@ -34,7 +37,8 @@ DECLARE
 	note regproc;
 BEGIN
 	FOR note IN
-		SELECT to_regproc('kafka_relay_NAME.' || kafka_relay_NAME.name_note(relid, i)) FROM unnest('{f,i,p}'::text[]) i
+		SELECT to_regproc('kafka_relay_NAME.' || kafka_relay_NAME.name_note(relid, i))
+		FROM unnest('{f,i,p,r}'::text[]) i
 	LOOP
 		CONTINUE WHEN note IS NULL;
 		EXECUTE format('DROP FUNCTION %s', note);
@@ -77,19 +81,22 @@ BEGIN
 END $$;
 
 -- Returns the end of ALTER TABLE ... REPLICA IDENTITY, or NULL if the table shall stay as it is.  NOTHING opts out.
--- Without event triggers nothing could release an index for DROP NOT NULL.
+-- Without event triggers nothing could release an index for DROP NOT NULL.  Unrequested, FULL only replaces an index
+-- of ours on which another publication has come to depend.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.choose_identity(relid oid) RETURNS text LANGUAGE plpgsql STABLE AS $$
 DECLARE
 	present "char" := (SELECT relreplident FROM kafka_relay_NAME.read_class(relid)
 		WHERE relkind = 'r' AND relpersistence = 'p');
 	is_given boolean := present IN ('f', 'i') AND kafka_relay_NAME.has_given_identity(relid);
+	is_requested boolean := kafka_relay_NAME.has_option('set_replica_identity', '[true]');
 	best record;
 BEGIN
-	IF (is_given OR present IN ('d', 'i') AND kafka_relay_NAME.settings() @> '{"set_replica_identity": true}'
-			AND kafka_relay_NAME.list_settings() -> 0 @> '{"set_replica_identity": true}'
+	IF (is_given OR present IN ('d', 'i') AND kafka_relay_NAME.has_option('set_replica_identity', '[true, null]')
 			AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = relid AND indisvalid AND indimmediate
 				AND CASE present WHEN 'd' THEN indisprimary ELSE indisreplident END)) IS NOT TRUE
 	THEN
+		RETURN NULL;
+	ELSIF NOT is_given AND NOT is_requested AND kafka_relay_NAME.is_unmatched(relid) THEN
 		RETURN NULL;
 	ELSIF kafka_relay_NAME.is_narrowed(relid) THEN
 		RETURN CASE WHEN kafka_relay_NAME.is_provisional(relid) THEN 'DEFAULT' END;
@@ -99,10 +106,12 @@ BEGIN
 	IF FOUND THEN
 		RETURN CASE WHEN best.indisprimary THEN 'DEFAULT'
 			WHEN NOT best.indisreplident THEN format('USING INDEX %I', best.relname) END;
-	ELSIF current_setting('server_version_num')::integer >= 180000
-		AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = relid AND attgenerated <> '' AND NOT attisdropped)
-	THEN
+	ELSIF kafka_relay_NAME.forbids_full(relid) OR NOT is_requested AND NOT is_given THEN
 		RETURN CASE WHEN is_given THEN 'DEFAULT' END;
+	ELSIF NOT is_requested AND NOT kafka_relay_NAME.is_published_by_others(relid)
+		AND (present = 'i' OR to_regproc('kafka_relay_NAME.' || kafka_relay_NAME.name_note(relid, 'r')) IS NOT NULL)
+	THEN
+		RETURN 'DEFAULT';
 	END IF;
 	RETURN CASE WHEN present <> 'f' OR kafka_relay_NAME.is_provisional(relid) THEN 'FULL' END;
 END $$;
@@ -144,7 +153,7 @@ BEGIN
 		WHERE has_parent OR kafka_relay_NAME.choose_identity(relid) = 'DEFAULT';
 	ELSIF kafka_relay_NAME.has_given_identity(relid) THEN
 		PERFORM kafka_relay_NAME.give_identity(relid);
-	ELSIF is_new THEN
+	ELSIF is_new AND (has_parent OR kafka_relay_NAME.has_option('set_replica_identity', '[true]')) THEN
 		PERFORM kafka_relay_NAME.give_identity(relid, provisional => NOT has_parent);
 	END IF;
 END $$;

@@ -58,7 +58,7 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_shapes(tables oid[]) RETURNS js
 		SELECT jsonb_build_object(
 			'columns', coalesce(jsonb_agg(jsonb_build_object('name', attname, 'type', atttypid::bigint,
 				'optional', NOT attnotnull AND NOT atthasmissing AND NOT atthasdef) ORDER BY attnum)
-				FILTER (WHERE NOT attisdropped AND attgenerated = ''), '[]'),
+				FILTER (WHERE NOT attisdropped AND kafka_relay_NAME.is_copied(attgenerated)), '[]'),
 			'replaced', min(attnum) FILTER (WHERE attisdropped AND is_recent)
 				< max(attnum) FILTER (WHERE NOT attisdropped AND is_recent))
 		FROM pg_attribute a, LATERAL (SELECT age(a.xmin) BETWEEN 0 AND age(s.catalog_xmin)) r (is_recent)

@@ -25,6 +25,23 @@ END $$;
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_reserved(schema name) RETURNS boolean LANGUAGE sql IMMUTABLE
 RETURN schema ~ '^(pg_|kafka_relay_|(kafka|information_schema|repack)$)';
 
+-- Is the table no partition, and has a name that the patterns don't match?
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_unmatched(relid oid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM kafka_relay_NAME.read_class(relid) c JOIN pg_namespace n ON n.oid = c.relnamespace
+		WHERE NOT c.relispartition AND NOT kafka_relay_NAME.matches(n.nspname || '.' || c.relname));
+END $$;
+
+-- With the option "children" a table that isn't excluded is wanted with its parent.  TimescaleDB creates its chunks
+-- without a command, so no event trigger could publish them.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_wanted_as_child(relid oid, name text, sticky boolean) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM pg_inherits WHERE inhrelid = relid AND kafka_relay_NAME.is_wanted(inhparent, sticky))
+		AND kafka_relay_NAME.has_option('children', '[true]')
+		AND NOT kafka_relay_NAME.is_excluded(name) AND NOT starts_with(name, '_timescaledb_internal.');
+END $$;
+
 -- A partition counts by its root.  With "sticky" a table also counts if it is published, as after a rename.
 -- excluded.sql explains the exceptions for the partitions of an excluded table.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_wanted(relid oid, sticky boolean DEFAULT true) RETURNS boolean
@@ -43,7 +60,8 @@ BEGIN
 	ELSIF t.relispartition THEN
 		RETURN kafka_relay_NAME.is_wanted((SELECT inhparent FROM pg_inherits WHERE inhrelid = relid), sticky);
 	END IF;
-	RETURN t.relkind <> 'f' AND t.relpersistence = 'p' AND kafka_relay_NAME.matches(t.nspname || '.' || t.relname)
+	RETURN t.relkind <> 'f' AND t.relpersistence = 'p' AND (kafka_relay_NAME.matches(t.nspname || '.' || t.relname)
+			OR kafka_relay_NAME.is_wanted_as_child(relid, t.nspname || '.' || t.relname, sticky))
 		AND kafka_relay_NAME.find_former_root(relid, t.relname) IS NULL
 		AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = relid AND deptype = 'e');
 END $$;
@@ -73,14 +91,19 @@ BEGIN
 	RETURN coalesce((SELECT identity FROM kafka_relay_NAME.list_loans(relid) LIMIT 1), present);
 END $$;
 
--- From version 18 on, PostgreSQL refuses the UPDATEs of such a table if they are published.
+-- From version 18 on, PostgreSQL refuses the UPDATEs of a table with FULL and a generated column that isn't published.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.forbids_full(relid oid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN current_setting('server_version_num')::integer >= 180000 AND EXISTS (SELECT FROM pg_attribute
+		WHERE attrelid = relid AND NOT kafka_relay_NAME.is_copied(attgenerated) AND NOT attisdropped);
+END $$;
+
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.has_generated_identity(relid oid) RETURNS boolean
 LANGUAGE plpgsql STABLE AS $$
 BEGIN
-	RETURN current_setting('server_version_num')::integer >= 180000
+	RETURN kafka_relay_NAME.forbids_full(relid)
 		AND (SELECT kafka_relay_NAME.find_own_identity(relid, relreplident) = 'f' AND relkind = 'r'
-			FROM kafka_relay_NAME.read_class(relid))
-		AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = relid AND attgenerated <> '' AND NOT attisdropped);
+			FROM kafka_relay_NAME.read_class(relid));
 END $$;
 
 -- A table without a replica identity must stay writable, so only its inserts are published.  A partitioned table is
@@ -124,28 +147,32 @@ BEGIN
 	END LOOP;
 END $$;
 
--- Would FULL, and only FULL, keep the table writable?  If somebody else publishes its updates, they fail without a
--- relay too, and neither that publication's column list nor its subscribers may suit FULL.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.can_borrow(relid oid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+-- Does a publication that is no relay's have the table's updates or deletes?
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_published_by_others(relid oid) RETURNS boolean
+LANGUAGE plpgsql STABLE AS $$
 DECLARE
-	version integer := current_setting('server_version_num');
 	line oid[] := relid || ARRAY(SELECT pg_partition_ancestors(relid)::oid);
 	publications oid[] := ARRAY(SELECT prpubid FROM pg_publication_rel WHERE prrelid = ANY (line));
 BEGIN
-	IF version >= 150000 THEN
+	IF current_setting('server_version_num')::integer >= 150000 THEN
 		publications := publications || ARRAY(SELECT pnpubid FROM pg_publication_namespace
 			WHERE pnnspid IN (SELECT relnamespace FROM pg_class WHERE oid = ANY (line)));
 	END IF;
+	RETURN EXISTS (SELECT FROM pg_publication
+		WHERE (puballtables OR oid = ANY (publications)) AND (pubupdate OR pubdelete)
+			AND pubname !~ '^kafka_relay_.*_all[0-7]$');
+END $$;
+
+-- Would FULL, and only FULL, keep the table writable?  If somebody else publishes its updates, they fail without a
+-- relay too, and neither that publication's column list nor its subscribers may suit FULL.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.can_borrow(relid oid) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
 	RETURN EXISTS (SELECT FROM kafka_relay_NAME.read_class(relid) c,
 				kafka_relay_NAME.find_own_identity(relid, c.relreplident) own
 			WHERE c.relkind = 'r' AND own <> 'f' AND pg_has_role(c.relowner, 'USAGE')
 				AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = relid AND indisvalid AND indimmediate
 					AND CASE own WHEN 'd' THEN indisprimary ELSE indisreplident END))
-		AND NOT EXISTS (SELECT FROM pg_attribute
-			WHERE version >= 180000 AND attrelid = relid AND attgenerated <> '' AND NOT attisdropped)
-		AND NOT EXISTS (SELECT FROM pg_publication
-			WHERE (puballtables OR oid = ANY (publications)) AND (pubupdate OR pubdelete)
-				AND pubname !~ '^kafka_relay_.*_all[0-7]$');
+		AND NOT kafka_relay_NAME.forbids_full(relid) AND NOT kafka_relay_NAME.is_published_by_others(relid);
 END $$;
 
 -- The event triggers of all relays know this function by its name, and ignore its command.  If the index of an identity

@@ -113,7 +113,7 @@ BEGIN
 					WITH ORDINALITY k (number, class, "collation", option, place)
 				JOIN pg_opclass o ON o.oid = k.class
 				LEFT JOIN pg_attribute a ON a.attrelid = relid AND a.attnum = k.number
-			HAVING bool_and(a.attnotnull IS TRUE AND a.attgenerated = '' AND o.opcdefault
+			HAVING bool_and(a.attnotnull IS TRUE AND kafka_relay_NAME.is_copied(a.attgenerated) AND o.opcdefault
 				AND o.opcmethod = (SELECT oid FROM pg_am WHERE amname = 'btree')
 				AND (o.opcintype = a.atttypid OR NOT EXISTS (SELECT FROM pg_opclass
 					WHERE opcmethod = o.opcmethod AND opcdefault AND opcintype = a.atttypid))
@@ -183,7 +183,7 @@ BEGIN
 			attname),
 		coalesce(format_type(t.oid, -1), 'text')
 	FROM pg_attribute LEFT JOIN pg_type t ON t.oid = atttypid AND t.typnamespace = 'pg_catalog'::regnamespace
-	WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped AND attgenerated = '';
+	WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped AND kafka_relay_NAME.is_copied(attgenerated);
 END $$;
 
 -- Runs as the table's owner.  The caller must be able to read the rows by itself, and must choose no operator or cast.
@@ -245,7 +245,7 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.compose_read(relid oid, request json
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	columns text := (SELECT string_agg(format('t.%I', attname), ', ' ORDER BY attnum) FROM pg_attribute
-		WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped AND attgenerated = '');
+		WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped AND kafka_relay_NAME.is_copied(attgenerated));
 	scan text := format('SELECT %s FROM ONLY %s t WHERE (true OR array_eq(ARRAY[t.*], $1))', columns, relid::regclass);
 	size integer := request ->> 'limit';
 	is_checked boolean := EXISTS (SELECT FROM kafka_relay_NAME.list_collations(relid, request -> 'key'));
@@ -344,8 +344,8 @@ END $$;
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_owners_functions() RETURNS SETOF oid LANGUAGE plpgsql STABLE AS $$
 BEGIN
 	RETURN QUERY SELECT oid FROM pg_proc WHERE pronamespace = 'kafka_relay_NAME'::regnamespace
-		AND proname IN ('check_read', 'compose_blocks', 'compose_read', 'find_range_key', 'list_collations',
-			'list_key_columns', 'list_read_columns', 'refuse_index');
+		AND proname IN ('check_read', 'compose_blocks', 'compose_read', 'find_range_key', 'is_copied',
+			'list_collations', 'list_key_columns', 'list_read_columns', 'publishes_generated', 'refuse_index');
 END $$;
 
 -- Version 1.6 had this in place of the next function.

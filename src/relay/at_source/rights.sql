@@ -134,15 +134,20 @@ EXCEPTION WHEN OTHERS THEN
 	NULL;
 END $$;
 
--- Makes these objects a relay's, unless another relay has them.  The caller has the patterns and options of settings().
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.claim(relay uuid) RETURNS void LANGUAGE plpgsql AS $$
+-- Makes these objects a relay's, unless another relay has them.  The caller has the patterns and options of settings(),
+-- but its "options" may turn off what the script allows.
+DROP FUNCTION IF EXISTS kafka_relay_NAME.claim(uuid);
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.claim(relay uuid, options jsonb DEFAULT '{}') RETURNS void
+LANGUAGE plpgsql AS $$
 BEGIN
 	IF NOT EXISTS (SELECT FROM kafka_relay_NAME.heartbeat) THEN
 		LOCK TABLE kafka_relay_NAME.heartbeat IN SHARE ROW EXCLUSIVE MODE;
 		INSERT INTO kafka_relay_NAME.heartbeat SELECT claim.relay, 0
 		WHERE NOT EXISTS (SELECT FROM kafka_relay_NAME.heartbeat);
 	END IF;
-	PERFORM kafka_relay_NAME.enforce_settings(NULL);
+	PERFORM kafka_relay_NAME.enforce_settings(kafka_relay_NAME.settings() || jsonb_object_agg(name, false))
+	FROM unnest('{children, generated_columns, set_replica_identity}'::text[]) name
+	WHERE options -> name = 'false';
 	PERFORM kafka_relay_NAME.create_publications();
 END $$;
 

@@ -35,6 +35,8 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.create_publications() RETURNS void L
 DECLARE
 	stranger record;
 	command text;
+	generated text := CASE WHEN current_setting('server_version_num')::integer < 180000 THEN NULL
+		WHEN kafka_relay_NAME.has_option('generated_columns', '[true]') THEN 'stored' ELSE 'none' END;
 BEGIN
 	SELECT pubname, pubowner::regrole INTO stranger FROM pg_publication, pg_namespace
 	WHERE nspname = 'kafka_relay_NAME' AND pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$'
@@ -46,12 +48,13 @@ BEGIN
 	END IF;
 	FOR command IN
 		SELECT format(CASE WHEN p.oid IS NULL THEN 'CREATE PUBLICATION %I WITH' ELSE 'ALTER PUBLICATION %I SET' END
-			|| ' (publish = %L, publish_via_partition_root = false)', 'kafka_relay_NAME_' || kind || n, actions)
+			|| ' (publish = %L, publish_via_partition_root = false%s)', 'kafka_relay_NAME_' || kind || n, actions,
+			', publish_generated_columns = ' || generated)
 		FROM (VALUES ('all', 'insert, update, delete, truncate'), ('inserts', 'insert, truncate')) k (kind, actions)
 			CROSS JOIN generate_series(0, 7) n
 			LEFT JOIN pg_publication p ON p.pubname = 'kafka_relay_NAME_' || kind || n
-		WHERE (p.pubinsert, p.pubupdate, p.pubdelete, p.pubtruncate, p.pubviaroot)
-			IS DISTINCT FROM (true, kind = 'all', kind = 'all', true, false)
+		WHERE (p.pubinsert, p.pubupdate, p.pubdelete, p.pubtruncate, p.pubviaroot, to_jsonb(p) ->> 'pubgencols')
+			IS DISTINCT FROM (true, kind = 'all', kind = 'all', true, false, left(generated, 1))
 	LOOP
 		EXECUTE command;
 	END LOOP;
@@ -96,8 +99,9 @@ BEGIN
 		EXECUTE format('CREATE OR REPLACE TRIGGER guard BEFORE INSERT OR UPDATE OR DELETE ON %1$s '
 			'EXECUTE FUNCTION kafka_relay_NAME.refuse_stranger(); ALTER TABLE %1$s ENABLE ALWAYS TRIGGER guard', relid);
 	END LOOP;
-	IF kafka_relay_NAME.settings() @> '{"set_replica_identity": true, "event_triggers": true}' AND NOT EXISTS (
-		SELECT FROM pg_trigger WHERE tgrelid = 'kafka_relay_NAME.message'::regclass AND tgname = 'give')
+	IF kafka_relay_NAME.settings() -> 'set_replica_identity' <> 'false'
+		AND kafka_relay_NAME.settings() @> '{"event_triggers": true}'
+		AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = 'kafka_relay_NAME.message'::regclass AND tgname = 'give')
 	THEN
 		CREATE CONSTRAINT TRIGGER give AFTER INSERT ON kafka_relay_NAME.message INITIALLY DEFERRED FOR EACH ROW
 		WHEN (NEW.body @> '{"late": false, "descriptions": [{"awaits_identity": true}]}')

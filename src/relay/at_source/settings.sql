@@ -60,6 +60,21 @@ BEGIN
 	END IF;
 END $$;
 
+-- Do the claimed settings, and those of a later script, both have one of the allowed values for this option?
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.has_option(name text, allowed jsonb) RETURNS boolean LANGUAGE sql STABLE
+RETURN (allowed @> (kafka_relay_NAME.settings() -> name)
+	AND allowed @> (kafka_relay_NAME.list_settings() -> 0 -> name)) IS TRUE;
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.publishes_generated() RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN EXISTS (SELECT FROM pg_publication p
+		WHERE pubname = 'kafka_relay_NAME_all0' AND to_jsonb(p) ->> 'pubgencols' = 's');
+END $$;
+
+-- Does the stream have a column with this attgenerated?  From version 18 on, a publication can have stored columns.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_copied(generated "char") RETURNS boolean LANGUAGE sql STABLE
+RETURN CASE generated WHEN '' THEN true WHEN 's' THEN kafka_relay_NAME.publishes_generated() ELSE false END;
+
 -- As with a pipeline's patterns, a pattern is for the whole of "schema.table", and case doesn't matter.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.compose_match(settings jsonb) RETURNS text LANGUAGE sql STABLE AS $$
 	SELECT string_agg(DISTINCT format('name ~* %L', '^(?:' || (s ->> 'include') || ')$')

@@ -64,7 +64,8 @@ BEGIN
 					THEN kafka_relay_NAME.find_spare_index(t) END),
 			sha256(convert_to(ROW(
 				f.traits, p.traits, c.relkind, c.relpersistence, c.relnatts, c.relreplident, c.relispartition,
-				n.is_reserved, CASE WHEN p.membership IS NULL THEN ARRAY[c.relowner, c.relnamespace] END,
+				n.is_reserved, NOT c.relispartition AND kafka_relay_NAME.is_unmatched(t),
+				CASE WHEN p.membership IS NULL THEN ARRAY[c.relowner, c.relnamespace] END,
 				CASE WHEN p.membership IS NULL AND NOT c.relispartition OR is_repeatable AND c.xmax <> 0
 					OR has_loans AND EXISTS (SELECT FROM kafka_relay_NAME.list_loans(t)) THEN t END,
 				CASE WHEN f.is_new THEN kafka_relay_NAME.is_empty(t) END,

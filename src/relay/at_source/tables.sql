@@ -31,7 +31,7 @@ BEGIN
 				ORDER BY xmax <> 0, age(xmin) LIMIT 1) a
 		WHERE NOT i.indisexclusion AND k.place <= i.indnkeyatts
 		GROUP BY i.indimmediate
-		HAVING bool_and(a.attgenerated = ''));
+		HAVING bool_and(kafka_relay_NAME.is_copied(a.attgenerated)));
 END $$;
 
 -- Bounds mean the same on another server only for plain columns, and neither for a range of strings, which depends on
@@ -145,7 +145,7 @@ BEGIN
 		'logged', c.relpersistence = 'p' AND c.relkind <> 'f', 'file', c.relfilenode::bigint,
 		'toast', c.reltoastrelid::bigint, 'last_column', c.relnatts, 'columns', columns, 'stamped', 2,
 		'generated', (SELECT string_agg('"' || attname || '"', ', ' ORDER BY attnum) FROM pg_attribute
-			WHERE attrelid = relid AND attgenerated <> '' AND NOT attisdropped),
+			WHERE attrelid = relid AND NOT kafka_relay_NAME.is_copied(attgenerated) AND NOT attisdropped),
 		'generated_columns', kafka_relay_NAME.describe_generated(relid),
 		'expressions', kafka_relay_NAME.describe_expressions(relid, columns),
 		'named_types', (SELECT jsonb_agg(DISTINCT t - 'is') FROM unnest(types) t WHERE t ->> 'is' = 'named'),
@@ -154,6 +154,7 @@ BEGIN
 		'identity_index', CASE c.relreplident WHEN 'i' THEN kafka_relay_NAME.describe_index(relid, false) END,
 		'parents', (SELECT jsonb_agg(inhparent::bigint ORDER BY inhseqno)
 			FROM (SELECT DISTINCT inhparent, inhseqno FROM pg_inherits WHERE inhrelid = relid) i),
+		'unmatched', nullif(kafka_relay_NAME.is_unmatched(relid), false),
 		'bound', pg_get_expr(c.relpartbound, 0),
 		'partitioning', CASE c.relkind WHEN 'p' THEN kafka_relay_NAME.describe_partitioning(relid) END,
 		'partitions', CASE c.relkind WHEN 'p' THEN kafka_relay_NAME.list_partitions(relid) END,

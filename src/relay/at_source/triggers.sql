@@ -74,6 +74,7 @@ BEGIN
 		SELECT t FROM kafka_relay_NAME.list_loosened(callers, true) t WHERE NOT kafka_relay_NAME.is_narrowed(t)
 	LOOP
 		PERFORM kafka_relay_NAME.set_identity(relid, 'FULL');
+		PERFORM kafka_relay_NAME.add_note(relid, 'r');
 		PERFORM kafka_relay_NAME.send_description(relid);
 	END LOOP;
 EXCEPTION WHEN OTHERS THEN
@@ -244,7 +245,7 @@ BEGIN
 		VALUES ('kafka_relay_NAME_ddl', 'ddl_command_end'), ('kafka_relay_NAME_sql', 'sql_drop')
 		UNION ALL
 		SELECT 'kafka_relay_NAME_pre', 'ddl_command_start WHEN TAG IN (''ALTER TABLE'')'
-		WHERE kafka_relay_NAME.settings() @> '{"set_replica_identity": true}'
+		WHERE kafka_relay_NAME.settings() -> 'set_replica_identity' <> 'false'
 			OR EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kafka_relay_NAME_pre')
 	LOOP
 		IF kafka_relay_NAME.settings() -> 'event_triggers' = 'false' THEN

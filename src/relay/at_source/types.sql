@@ -47,8 +47,17 @@ BEGIN
 		'name', t.typname, 'extension', extension));
 END $$;
 
--- Generated columns are not in the stream.  "missing" is the value of the rows that are older than the column, which a
--- partitioned table leaves to its partitions that store rows.  "default" is there if it is a constant.
+-- Returns the numbers of the columns from which a generated column is computed.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_inputs(relid oid, number smallint) RETURNS smallint[]
+LANGUAGE plpgsql STABLE AS $$
+BEGIN
+	RETURN ARRAY(
+		SELECT DISTINCT m[1]::smallint FROM pg_attrdef, regexp_matches(adbin::text, ' :varattno (\d+) ', 'g') m
+		WHERE adrelid = relid AND adnum = number ORDER BY 1);
+END $$;
+
+-- Describes the columns that the stream has.  "missing" is the value of the rows that are older than the column, which
+-- a partitioned table leaves to its partitions that store rows.  "default" is there if it is a constant.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_columns(relid oid) RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
 DECLARE
 	holder oid := (
@@ -70,11 +79,13 @@ BEGIN
 			'default', (SELECT coalesce(substring(e FROM '^([0-9.]+|true|false)$'),
 					replace(substring(e FROM $r$^'((?:[^']|'')*)'::[^']*\Z$r$), '''''', ''''))
 				FROM pg_attrdef d, pg_get_expr(d.adbin, 0) e WHERE d.adrelid = relid AND d.adnum = a.attnum
-				ORDER BY d.xmax <> 0, age(d.xmin) LIMIT 1)))
+					AND a.attgenerated = ''
+				ORDER BY d.xmax <> 0, age(d.xmin) LIMIT 1),
+			'inputs', CASE WHEN a.attgenerated <> '' THEN kafka_relay_NAME.list_inputs(relid, a.attnum) END))
 			ORDER BY a.attnum), '[]')
 		FROM (SELECT DISTINCT ON (attnum) attnum, attname, atttypid, atttypmod, attnotnull, attisdropped, attgenerated
 			FROM pg_attribute WHERE attrelid = relid AND attnum > 0 ORDER BY attnum, xmax <> 0, age(xmin)) a
-		WHERE NOT a.attisdropped AND a.attgenerated = '');
+		WHERE NOT a.attisdropped AND kafka_relay_NAME.is_copied(a.attgenerated));
 END $$;
 
 -- Returns the name under which initdb creates a collation with the same order.  The catalogs' columns for a locale
@@ -91,7 +102,7 @@ BEGIN
 		WHERE c.oid = id AND d.datname = current_database() LIMIT 1);
 END $$;
 
--- A value of a table's row type has the generated columns too.
+-- A value of a table's row type also has the generated columns that the stream lacks.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_generated(relid oid) RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
 BEGIN
 	RETURN (
@@ -99,7 +110,7 @@ BEGIN
 			'type', kafka_relay_NAME.refer_to_type(atttypid), 'typmod', atttypmod) ORDER BY attnum)
 		FROM (SELECT DISTINCT ON (attnum) attnum, attname, atttypid, atttypmod, attisdropped, attgenerated
 			FROM pg_attribute WHERE attrelid = relid AND attnum > 0 ORDER BY attnum, xmax <> 0, age(xmin)) a
-		WHERE NOT attisdropped AND attgenerated <> '');
+		WHERE NOT attisdropped AND NOT kafka_relay_NAME.is_copied(attgenerated));
 END $$;
 
 -- Describes the row type of a wanted table, after the types of its fields (receiver/row_types.sql).  The survey comes

@@ -44,7 +44,8 @@
 	"SET LOCAL enable_tidscan = on; SET LOCAL enable_indexscan = on; LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; " \
 	"SELECT b.snapshot, b.digests, b.call, b.rest, q -> 'until' @> 'null', q ? 'blocks', " \
 	"array_to_string(ARRAY(SELECT atttypid FROM pg_attribute WHERE attrelid = relid AND attnum > 0 " \
-	"AND NOT attisdropped AND attgenerated = '' ORDER BY attnum), ' '), " \
+	"AND NOT attisdropped AND (attgenerated = '' OR attgenerated = 's' AND EXISTS (SELECT FROM pg_publication p " \
+	"WHERE pubname = '%s_all0' AND to_jsonb(p) ->> 'pubgencols' = 's')) ORDER BY attnum), ' '), " \
 	"set_config('statement_timeout', CASE q ->> 'limit' WHEN '1' THEN '0' ELSE '750' END, true), " \
 	SET_REQUEST("q", "%s") " " \
 	"FROM (VALUES (%s::jsonb, %s::oid)) v (q, relid), %s.begin_read(relid, %s::jsonb ->> 'reader', q) b"
@@ -105,7 +106,7 @@ begin_read(TkRead *read, int applied)
 	const char *request = read->asked == NULL ? read->request : psprintf("{\"keys\": \"\", %s", read->request + 1);
 	const char *import = read->meeting == NULL ? "" :
 	psprintf("SET TRANSACTION SNAPSHOT %s;", quote_literal_cstr(read->meeting));
-	const char *sql = psprintf(BEGIN_READ, import, read->doubt->name,
+	const char *sql = psprintf(BEGIN_READ, import, read->doubt->name, read->doubt->relay->prefix,
 							   read->asked != NULL ? quote_literal_cstr(read->asked) : "NULL",
 							   quote_literal_cstr(request), read->doubt->source_oid, read->doubt->relay->prefix,
 							   quote_literal_cstr(read->plan));

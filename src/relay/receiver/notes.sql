@@ -11,14 +11,13 @@
 CREATE FUNCTION kafka.relay_list_roots(id integer, OUT copy regclass, OUT root regclass) RETURNS SETOF record
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH RECURSIVE sent AS MATERIALIZED (
-		SELECT "table"::oid, o.options @> '{"children": true}' AS has_children
-		FROM kafka.published() LEFT JOIN kafka.pipeline_table o USING (pipeline_id, "table") WHERE pipeline_id = id
-	), tree (relid, root, has_children) AS (
-		SELECT "table", "table", has_children FROM sent
+		SELECT "table"::oid FROM kafka.published() WHERE pipeline_id = id
+	), tree (relid, root) AS (
+		SELECT "table", "table" FROM sent
 		UNION
-		SELECT inhrelid, root, has_children
+		SELECT inhrelid, root
 		FROM tree JOIN pg_inherits ON inhparent = relid JOIN pg_class c ON c.oid = inhrelid
-		WHERE (c.relispartition OR has_children) AND inhrelid NOT IN (SELECT "table" FROM sent))
+		WHERE (c.relispartition OR kafka.find_root(id, inhrelid) = root) AND inhrelid NOT IN (TABLE sent))
 	SELECT "table", root::regclass FROM kafka.relay_table LEFT JOIN tree ON relid = "table"
 $$;
 COMMENT ON FUNCTION kafka.relay_list_roots(integer) IS 'internal: as which table a pipeline sends each copy';
@@ -33,9 +32,10 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT unnest('{
 		add_fields, add_headers, bare_key, bigints, binaries, column_defaults, column_rules, column_types,
 		confluent_decimal, context_headers, conventions, decimals, default_key, deletes, envelope, event_type_header,
-		format, hstores, intervals, json, key, key_format, key_schemas, metadata_headers, operations, outbox,
-		partition_by, rename, route, scalars, schema_names, schemas, snapshot_metadata, source_name, subject_strategy,
-		time_precision, times, toast, tombstones, topic_prefix, transaction_metadata, unknown_types}'::text[]), 1
+		format, generated_columns, hstores, intervals, json, key, key_format, key_schemas, metadata_headers, operations,
+		outbox, partition_by, rename, route, scalars, schema_names, schemas, snapshot_metadata, source_name,
+		subject_strategy, time_precision, times, toast, tombstones, topic_prefix, transaction_metadata,
+		unknown_types}'::text[]), 1
 	UNION ALL
 	SELECT unnest('{changed_header, children, messages, partitions, skip_unchanged, table_rules, topic_delimiter,
 		topic_rules, unchanged_header, watermark_interval}'::text[]), 2

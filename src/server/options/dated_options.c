@@ -15,6 +15,7 @@
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/pg_lsn.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -43,6 +44,8 @@ typedef struct Holders
 {
 	List	   *masking;
 	List	   *parents;		/* these have the option children, and have not left */
+	List	   *refusing;		/* these have "children": false */
+	List	   *known;			/* these have any option or have left, and were sent under their own names */
 	List	   *routed;			/* these have the option topic or outbox */
 	List	   *naming;			/* these have the option key, partition_by or route */
 	List	   *waiting;		/* these have the unknown selection, and have not left */
@@ -69,7 +72,7 @@ tk_invalidate_dated_options(void)
 
 /* options: NULL if they are stored apart, where decoding can't read them */
 static void
-add_holder(Holders *holders, int32 pipeline_id, Oid relid, Jsonb *options, bool has_left)
+add_holder(Holders *holders, int32 pipeline_id, Oid relid, Jsonb *options, bool has_left, bool was_sent)
 {
 	Holder	   *holder = palloc(sizeof(Holder));
 	const JsonbValue *topic = options != NULL ? tk_find_option(options, "topic") : NULL;
@@ -80,6 +83,8 @@ add_holder(Holders *holders, int32 pipeline_id, Oid relid, Jsonb *options, bool 
 	holder->has_left = has_left;
 	holder->topic = topic != NULL && topic->type == jbvString ?
 		pnstrdup(topic->val.string.val, topic->val.string.len) : NULL;
+	if (was_sent)
+		holders->known = lappend(holders->known, holder);
 	if (holder->topic != NULL || is_outbox)
 		holders->routed = lappend(holders->routed, holder);
 	if (options == NULL || tk_has_option(options, "mask"))
@@ -95,9 +100,12 @@ add_holder(Holders *holders, int32 pipeline_id, Oid relid, Jsonb *options, bool 
 		holders->waiting = lappend(holders->waiting, holder);
 
 	/* tk_check_stored_masks() refuses "children" in options that are stored apart. */
-	if (options != NULL && !has_left && tk_has_option(options, "children") &&
-		tk_parse_table_options(options, "a table")->children)
+	if (options == NULL || has_left || !tk_has_option(options, "children"))
+		return;
+	if (tk_parse_table_options(options, "a table")->children)
 		holders->parents = lappend(holders->parents, holder);
+	else
+		holders->refusing = lappend(holders->refusing, holder);
 }
 
 static void
@@ -116,14 +124,19 @@ scan_rows(Holders *holders, Relation rel)
 	while (HeapTupleIsValid(row = tk_scan_next(&scan)))
 	{
 		bool		isnull;
+		bool		is_member;
+		Datum		left_at = heap_getattr(row, dropped_at, columns, &is_member);
 		Datum		stored = heap_getattr(row, options, columns, &isnull);
 
-		if (isnull || DatumGetPointer(stored) == NULL || VARSIZE_ANY_EXHDR(DatumGetPointer(stored)) == empty)
+		if (isnull || DatumGetPointer(stored) == NULL ||
+			(is_member && VARSIZE_ANY_EXHDR(DatumGetPointer(stored)) == empty))
 			continue;
+
+		/* A table that was never sent has the position 0/0. */
 		add_holder(holders, DatumGetInt32(heap_getattr(row, pipeline_id, columns, &isnull)),
 				   DatumGetObjectId(heap_getattr(row, table, columns, &isnull)),
 				   VARATT_IS_EXTERNAL(DatumGetPointer(stored)) ? NULL : DatumGetJsonbP(stored),
-				   !heap_attisnull(row, dropped_at, columns));
+				   !is_member, is_member || !XLogRecPtrIsInvalid(DatumGetLSN(left_at)));
 	}
 	tk_end_scan(&scan);
 }
@@ -142,7 +155,7 @@ read_holders(void)
 		{
 			const TkFirstOptions *table = (const TkFirstOptions *) lfirst(lc);
 
-			add_holder(&holders, table->pipeline_id, table->relid, table->options, false);
+			add_holder(&holders, table->pipeline_id, table->relid, table->options, false, true);
 		}
 	}
 	else if (OidIsValid(catalog))
@@ -203,6 +216,18 @@ bool
 tk_sends_children(int32 pipeline_id, Oid relid)
 {
 	return find_holder(get_holders()->parents, pipeline_id, relid) != NULL;
+}
+
+bool
+tk_refuses_children(int32 pipeline_id, Oid relid)
+{
+	return find_holder(get_holders()->refusing, pipeline_id, relid) != NULL;
+}
+
+bool
+tk_had_own_topic(int32 pipeline_id, Oid relid)
+{
+	return find_holder(get_holders()->known, pipeline_id, relid) != NULL;
 }
 
 char *

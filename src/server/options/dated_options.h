@@ -18,6 +18,12 @@ extern void tk_invalidate_dated_options(void);
 /* Has the table the option "children"?  With InvalidOid: has any table of the pipeline? */
 extern bool tk_sends_children(int32 pipeline_id, Oid relid);
 
+/* Has the table "children": false? */
+extern bool tk_refuses_children(int32 pipeline_id, Oid relid);
+
+/* For a table that is in no publication: has it been a part of the pipeline?  Here those that have left count. */
+extern bool tk_had_own_topic(int32 pipeline_id, Oid relid);
+
 /* Only for a pipeline with a user's publication: returns the set of tables that table_rules keeps out. */
 extern List *tk_tables_awaiting_rules(int32 pipeline_id);
 

@@ -142,7 +142,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"auto_repair", OPTION_WORD, PIPELINE(auto_repair), TK_AUTO_REPAIR_ALL,
 	{{"off", TK_AUTO_REPAIR_OFF}, {"rows", TK_AUTO_REPAIR_ROWS}, {"all", TK_AUTO_REPAIR_ALL}}},
 	{"follow", OPTION_WORD, PIPELINE(follow_name), true, {{"table", false}, {"name", true}}},
-	{"set_replica_identity", OPTION_BOOL, PIPELINE(set_replica_identity), false},
+	{"set_replica_identity", OPTION_BOOL, PIPELINE(set_replica_identity), true},
 	{"include", OPTION_PATTERNS, PIPELINE(include), PATTERNS},
 	{"exclude", OPTION_PATTERNS, PIPELINE(exclude), PATTERNS},
 	{"expect", OPTION_PATTERNS, PIPELINE(expect), PATTERNS},
@@ -150,9 +150,10 @@ static const OptionSpec pipeline_specs[] = {
 	{"column_rules", OPTION_COLUMN_RULES, PIPELINE(column_rules),.members = rule_specs},
 	{"table_rules", OPTION_TABLE_RULES, PIPELINE(table_rules),.members = table_rule_specs},
 	{"hosts", OPTION_LIST, PIPELINE(hosts), EXPECTED("a list of the names of hosts")},
-	{"toast", OPTION_WORD, PIPELINE(toast), TK_TOAST_DEFAULT,
+	{"toast", OPTION_WORD, PIPELINE(toast), TK_TOAST_FETCH,
 	{{"fetch", TK_TOAST_FETCH}, {"placeholder", TK_TOAST_PLACEHOLDER}}},
-	{"generated_columns", OPTION_BOOL, PIPELINE(generated_columns), false},
+	{"generated_columns", OPTION_BOOL, PIPELINE(generated_columns), true},
+	{"children", OPTION_BOOL, PIPELINE(children), true},
 	{"topic_prefix", OPTION_PREFIX, PIPELINE(routing.naming.prefix), AT_MOST(TK_PREFIX_MAX)},
 	{"topic_delimiter", OPTION_PREFIX, PIPELINE(routing.naming.delimiter), AT_MOST(TK_DELIMITER_MAX)},
 	{"topic_rules", OPTION_TOPIC_RULES, PIPELINE(routing.naming.rules)},
@@ -281,6 +282,8 @@ tk_parse_pipeline_options(Jsonb *options, const char *what)
 	/* These defaults depend on other options. */
 	if (!tk_has_option(options, "metadata_headers"))
 		result->metadata_headers = result->envelope->metadata_headers;
+	result->sets_any_identity = result->set_replica_identity && tk_has_option(options, "set_replica_identity");
+	result->sends_any_generated = result->generated_columns && tk_has_option(options, "generated_columns");
 	tk_complete_layout(result, options, what);
 	check_value_modes(result, what);
 
@@ -354,8 +357,6 @@ tk_check_pipeline_options(Jsonb *options, const char *what)
 	tk_check_hosts(alone.hosts, what);
 	if (!alone.any_origin)
 		tk_refuse_on_relay("origin", what, "All changes of a relay are replicated ones, so none would be sent.");
-	if (alone.generated_columns)
-		tk_refuse_on_relay("generated_columns", what, "The source doesn't replicate them, so the copies lack them.");
 }
 
 List *

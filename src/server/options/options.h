@@ -46,7 +46,6 @@ typedef enum TkUndeliverable
 /* Whether records have the TOASTed values that an UPDATE has left alone, beside those that no earlier record has */
 typedef enum TkToastMode
 {
-	TK_TOAST_DEFAULT,			/* where the topic is known to be compacted */
 	TK_TOAST_FETCH,
 	TK_TOAST_PLACEHOLDER
 } TkToastMode;
@@ -137,7 +136,8 @@ typedef struct TkPipelineOptions
 	bool		skip_unchanged; /* an UPDATE that changes no sent column has no record */
 	TkAutoRepair auto_repair;
 	bool		follow_name;	/* a table that gets the name of a sent one takes its place */
-	bool		set_replica_identity;	/* tables that have none get one */
+	bool		set_replica_identity;	/* a table that matches the patterns gets a unique index as its identity */
+	bool		sets_any_identity;	/* the user has set that option: other tables get one too, and FULL is allowed */
 	List	   *include;		/* of char *: patterns for tables; NIL: not set */
 	List	   *exclude;
 	List	   *expect;			/* … for those that give a warning if they are not sent */
@@ -147,6 +147,8 @@ typedef struct TkPipelineOptions
 	List	   *hosts;			/* of char *: the servers on which it may run; NIL: all */
 	TkToastMode toast;
 	bool		generated_columns;	/* stored generated columns are sent */
+	bool		sends_any_generated;	/* the user has set that option: also those computed from hidden columns */
+	bool		children;		/* a child on which nothing else decides is sent as its parent: see children.h */
 	TkRouting	routing;		/* as it was set; TkDefinition has it with the defaults */
 	bool		create_topics;
 	int			topic_partitions;	/* -1: the broker's default */

@@ -23,9 +23,11 @@
 #include "server/table/column_masks.h"
 #include "server/table/generated_columns.h"
 #include "server/table/relatives.h"
+#include "server/table/table_key.h"
 #include "server/table/types.h"
 
 static const TkColumnMask no_column = {.origin = TK_BY_DEFAULT};
+static const TkMask omit = {.kind = TK_MASK_OMIT};
 
 List *
 tk_list_columns(Oid relid)
@@ -78,8 +80,6 @@ find_given_mask(const TkMaskSources *sources, const char *name)
 static void
 apply_table_options(const TkMaskSources *sources, TkColumnMask *column)
 {
-	static const TkMask omit = {.kind = TK_MASK_OMIT};
-
 	column->mask = &omit;
 	if (tk_has_missing_type(sources->relid, column->number))
 		column->origin = TK_BY_MISSING_TYPE;
@@ -126,6 +126,75 @@ apply_rule(const TkMaskSources *sources, int index, const TkRuledName *name, Lis
 	}
 }
 
+/* Does the option "columns", or the column list of a user's publication, name the column as one that is sent? */
+static bool
+is_chosen(const TkMaskSources *sources, const TkColumnMask *column, bool without_list)
+{
+	const TkTableEntry *listing = sources->listing;
+	const int2vector *list;
+
+	if (listing != NULL && listing->columns != NIL)
+		return tk_has_column(listing->columns, column->name) ? !listing->except : listing->except && without_list;
+	list = sources->d->publication != NULL ? tk_column_list(sources->relid, sources->d->publication_oid) : NULL;
+	for (int i = 0; list != NULL && i < list->dim1; i++)
+	{
+		if (list->values[i] == column->number)
+			return true;
+	}
+	return list == NULL && without_list;
+}
+
+static bool
+has_hidden_input(const TkMaskSources *sources, const TkGeneratedColumn *generated, const List *columns)
+{
+	const ListCell *lc;
+
+	foreach(lc, generated->inputs)
+	{
+		const TkColumnMask *input = tk_column_by_number(columns, lfirst_int(lc));
+
+		if (input->number > 0 && (input->mask != NULL || !is_chosen(sources, input, true)))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * lower(email) shows what the mask of email hides.  So such a column is omitted, unless the user has given it a mask or
+ * has listed it.  A rule with "none" doesn't count, because it is usually meant for all remaining columns.
+ */
+static bool
+must_omit(const TkMaskSources *sources, const TkGeneratedColumn *generated, const TkColumnMask *column,
+		  const List *columns)
+{
+	const TkPipelineOptions *options = tk_options_of(sources->d);
+
+	if (!options->generated_columns)
+		return generated->is_copied;
+	return !options->sends_any_generated && column->mask == NULL && !is_chosen(sources, column, false) &&
+		has_hidden_input(sources, generated, columns);
+}
+
+/* An outbox sends only the columns that its options name. */
+static void
+omit_generated_columns(const TkMaskSources *sources, List *columns)
+{
+	ListCell   *lc;
+
+	if (sources->listing != NULL && sources->listing->outbox)
+		return;
+	foreach(lc, tk_list_generated_columns(sources->relid))
+	{
+		const TkGeneratedColumn *generated = (const TkGeneratedColumn *) lfirst(lc);
+		TkColumnMask *column = unconstify(TkColumnMask *, tk_column_by_number(columns, generated->number));
+
+		if (column->number == 0 || !must_omit(sources, generated, column, columns))
+			continue;
+		column->mask = &omit;
+		column->origin = TK_BY_GENERATED;
+	}
+}
+
 /* The rules are the outer loop, because PostgreSQL keeps only 32 compiled expressions. */
 List *
 tk_decide_masks(const TkMaskSources *sources, List *columns)
@@ -139,6 +208,7 @@ tk_decide_masks(const TkMaskSources *sources, List *columns)
 		foreach(lc, sources->names)
 			apply_rule(sources, i, lfirst(lc), columns);
 	}
+	omit_generated_columns(sources, columns);
 	return columns;
 }
 

@@ -16,6 +16,7 @@ typedef enum TkMaskOrigin
 	TK_BY_COLUMNS,				/* the option columns, where no column list of a publication applies it */
 	TK_BY_MASK,					/* the option mask of the table or of a relative */
 	TK_BY_RULE,
+	TK_BY_GENERATED,			/* the option generated_columns, where no publication applies it */
 	TK_BY_DEFAULT
 } TkMaskOrigin;
 

@@ -4,6 +4,8 @@
  */
 #include "postgres.h"
 
+#include "access/sysattr.h"
+#include "optimizer/optimizer.h"
 #include "utils/rel.h"
 
 #include "server/table/generated_columns.h"
@@ -45,8 +47,48 @@ tk_is_unlisted(const TkDefinition *d, const TkTableEntry *entry, const char *col
 bool
 tk_sends_generated(const TkDefinition *d)
 {
-	return tk_has_option(d->raw_options, "generated_columns") &&
-		tk_options_of(d)->generated_columns;
+	return tk_options_of(d)->generated_columns;
+}
+
+/* Returns the numbers of the columns in the expression of a generated column. */
+static List *
+list_inputs(TupleDesc descriptor, AttrNumber number)
+{
+	Bitmapset  *used = NULL;
+	List	   *inputs = NIL;
+
+	for (int i = 0; i < descriptor->constr->num_defval; i++)
+	{
+		if (descriptor->constr->defval[i].adnum == number)
+			pull_varattnos(stringToNode(descriptor->constr->defval[i].adbin), 1, &used);
+	}
+	for (int i = -1; (i = bms_next_member(used, i)) >= 0;)
+		inputs = lappend_int(inputs, i + FirstLowInvalidHeapAttributeNumber);
+	return inputs;
+}
+
+List *
+tk_list_generated_columns(Oid relid)
+{
+	Relation	relation = RelationIdGetRelation(relid);
+	List	   *columns = NIL;
+
+	if (!RelationIsValid(relation))
+		return NIL;
+	for (AttrNumber number = 1; number <= RelationGetNumberOfAttributes(relation); number++)
+	{
+		Form_pg_attribute attribute = TupleDescAttr(RelationGetDescr(relation), number - 1);
+		TkGeneratedColumn *column;
+
+		if (attribute->attisdropped || attribute->attgenerated != ATTRIBUTE_GENERATED_STORED)
+			continue;
+		column = palloc0(sizeof(TkGeneratedColumn));
+		column->number = number;
+		column->inputs = list_inputs(RelationGetDescr(relation), number);
+		columns = lappend(columns, column);
+	}
+	RelationClose(relation);
+	return list_concat(columns, tk_list_copied_generated(relid));
 }
 
 Bitmapset *

@@ -14,6 +14,7 @@
 #include "utils/relcache.h"
 
 #include "server/catalog/catalog.h"
+#include "server/relayed/copy_marks.h"
 
 /*
  * Returns the numbers of the columns that the option adds to the published ones.  entry: the table's options, or NULL.
@@ -27,6 +28,9 @@ extern Bitmapset *tk_added_columns(Relation relation, const Bitmapset *published
  * entry: may be NULL.  column: in the database's encoding.
  */
 extern bool tk_is_unlisted(const TkDefinition *d, const TkTableEntry *entry, const char *column);
+
+/* Returns a TkGeneratedColumn for each stored generated column.  Goes by the catalog that is current in the process. */
+extern List *tk_list_generated_columns(Oid relid);
 
 /* Does the pipeline have the option? */
 extern bool tk_sends_generated(const TkDefinition *d);

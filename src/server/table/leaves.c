@@ -56,7 +56,7 @@ tk_leaves_of(Oid relid)
 List *
 tk_sent_leaves_of(const TkDefinition *d, Oid relid)
 {
-	return list_concat(tk_leaves_of(relid), tk_sent_children(d->pipeline_id, relid));
+	return list_concat(tk_leaves_of(relid), tk_sent_children(d, relid));
 }
 
 List *
@@ -272,7 +272,7 @@ tk_was_born_published(const TkDefinition *d, Oid relid, const TkSurvey *survey)
 	 * Only the parent's place in the publication counts for a child.  set_table() copies those that precede its
 	 * option.
 	 */
-	ancestors = tk_sending_ancestors(d->pipeline_id, relid);
+	ancestors = tk_sending_ancestors(d, relid);
 	if (ancestors != NIL)
 	{
 		if (!had_ancestors(relid, ancestors, survey) || !had_place(llast_oid(ancestors), survey))
@@ -318,7 +318,7 @@ add_publishers(ArrayBuildState *writers, const TkDefinition *d, Oid relid)
 	List	   *tables = NIL;
 	ListCell   *lc;
 
-	foreach(lc, tk_sending_ancestors(d->pipeline_id, relid))
+	foreach(lc, tk_sending_ancestors(d, relid))
 	{
 		add_writer(writers, tk_find_inheritance(relid, lfirst_oid(lc), NULL));
 		relid = lfirst_oid(lc);
@@ -469,7 +469,7 @@ tk_is_own_publisher(Datum publishers)
 
 /* entries: the pipeline's, of TkTableEntry */
 static bool
-is_outbox(const List *entries, Oid relid)
+is_outbox(const TkDefinition *d, const List *entries, Oid relid)
 {
 	List	   *relids = tk_tables_above(list_make1_oid(relid));
 	bool		result = false;
@@ -480,7 +480,8 @@ is_outbox(const List *entries, Oid relid)
 		const TkTableEntry *entry = tk_find_table_entry(entries, lfirst_oid(lc));
 
 		result |= entry != NULL && entry->outbox &&
-			(entry->relid == relid || entry->children || get_rel_relispartition(relid));
+			(entry->relid == relid || entry->children || get_rel_relispartition(relid) ||
+			 tk_root_of_child(d, relid) == entry->relid);
 	}
 	list_free(relids);
 	return result;
@@ -495,7 +496,7 @@ tk_without_outboxes(const TkDefinition *d, const List *relids)
 
 	foreach(lc, relids)
 	{
-		if (!is_outbox(entries, lfirst_oid(lc)))
+		if (!is_outbox(d, entries, lfirst_oid(lc)))
 			result = lappend_oid(result, lfirst_oid(lc));
 	}
 	return result;

@@ -4,7 +4,7 @@
  *
  * For publications they must be those of get_rel_sync_entry() in pgoutput.c, because a row may take either way
  * (records/both_ways.pl).  The pipeline's options come on top: its patterns take tables away from a user's publication,
- * and a child is sent as its parent is if that has the option "children".
+ * and a child is sent as its parent is if that takes it (children.h).
  */
 #include "postgres.h"
 
@@ -155,7 +155,7 @@ tk_read_table_facts(const TkScope *scope, Oid relid)
 	if (form->relispartition && (ancestors = get_partition_ancestors(relid)) != NIL)
 		table->parent = tk_read_table_facts(scope, linitial_oid(ancestors));
 	else if (!form->relispartition && !scope->childless)
-		table->sending_parent = tk_sending_parent(scope->d->pipeline_id, relid);
+		table->sending_parent = tk_root_of_child(scope->d, relid);
 	return table;
 }
 

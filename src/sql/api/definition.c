@@ -36,6 +36,7 @@
 #include "server/runtime/permit.h"
 #include "server/runtime/shared_topics.h"
 #include "server/subtransaction.h"
+#include "server/table/children.h"
 #include "server/table/generated_columns.h"
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
@@ -54,6 +55,7 @@
 #include "sql/check/idle_options.h"
 #include "sql/check/survey.h"
 #include "sql/ddl/comparison.h"
+#include "sql/ddl/description.h"
 #include "sql/masks/kept_hidden.h"
 #include "sql/masks/masked.h"
 #include "sql/masks/masked_relatives.h"
@@ -592,6 +594,21 @@ check_partitions_unchanged(const TkPipelineOptions *before, const TkPipelineOpti
 				 errhint("Create another pipeline.")));
 }
 
+/* described: the TkDescription of each table from before the change */
+static void
+follow_unmatched_children(const TkDefinition *d, const List *described)
+{
+	const ListCell *lc;
+
+	foreach(lc, described)
+	{
+		const TkDescription *before = (const TkDescription *) lfirst(lc);
+
+		if (!equal(before->children, tk_sent_children(d, before->relid)))
+			tk_follow_children(d, before->relid, before->children);
+	}
+}
+
 /* Checks for each table what set_table() checks for a new topic or key. */
 static void
 follow_routing(const TkDefinition *old, const TkDefinition *d)
@@ -730,6 +747,8 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	tk_fit_publications(d, tk_published_oids(d));
 	foreach(lc, tk_compare_pipeline(d, described))
 		tk_follow_options(d, lfirst_oid(lc), false);
+	if (tk_has_option(change, "children") || changes_patterns(change))
+		follow_unmatched_children(d, described);
 	tk_review_pipeline(d);
 	tk_warn_of_unmatched_options(d, change);
 	tk_end_privileged(&saved);

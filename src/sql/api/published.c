@@ -24,6 +24,7 @@
 #include "server/catalog/members.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
+#include "server/table/children.h"
 #include "server/table/column_masks.h"
 #include "server/table/generated_columns.h"
 #include "server/table/table_topic.h"
@@ -38,6 +39,7 @@
 PG_FUNCTION_INFO_V1(tk_published);
 PG_FUNCTION_INFO_V1(tk_published_masks);
 PG_FUNCTION_INFO_V1(tk_published_keys);
+PG_FUNCTION_INFO_V1(tk_find_root);
 
 #define COLUMNS 7
 #define MASK_COLUMNS 8
@@ -136,7 +138,8 @@ add_columns(const TkDefinition *d, const TkTableName *table, const TkTableEntry 
 {
 	const char *const origins[] = {
 		[TK_BY_MISSING_TYPE] = "missing_type",[TK_BY_COLUMNS] = "columns",[TK_BY_MASK] = "mask",
-		[TK_BY_RULE] = "column_rules",[TK_BY_DEFAULT] = entry != NULL && entry->outbox ? "outbox" : "default"
+		[TK_BY_RULE] = "column_rules",[TK_BY_GENERATED] = "generated_columns",
+		[TK_BY_DEFAULT] = entry != NULL && entry->outbox ? "outbox" : "default"
 	};
 	ListCell   *lc;
 
@@ -244,6 +247,18 @@ tk_published(PG_FUNCTION_ARGS)
 		return (Datum) 0;
 	}
 	return list_tables(fcinfo, add_table, NULL);
+}
+
+/* SQL: kafka.find_root(pipeline_id integer, child regclass) → regclass */
+Datum
+tk_find_root(PG_FUNCTION_ARGS)
+{
+	const TkDefinition *d = tk_definition_by_id(PG_GETARG_INT32(0));
+	Oid			root = d != NULL ? tk_root_of_child(d, PG_GETARG_OID(1)) : InvalidOid;
+
+	if (!OidIsValid(root))
+		PG_RETURN_NULL();
+	PG_RETURN_OID(root);
 }
 
 /* SQL: kafka.published_masks() → SETOF record */

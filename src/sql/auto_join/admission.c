@@ -33,7 +33,6 @@
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
 #include "sql/auto_join/admission.h"
-#include "sql/auto_join/identity_choice.h"
 #include "sql/auto_join/inherited.h"
 #include "sql/auto_join/vacated.h"
 #include "sql/masks/masked_topics.h"
@@ -331,7 +330,7 @@ propose_after_refusal(const TkDefinition *d, Oid relid, Jsonb *kept, const Error
 	if (OidIsValid(lacking) && tk_has_option(kept, "columns"))
 		return tk_direct_hint_to_source(lacking, psprintf("Use ALTER TABLE %s ADD PRIMARY KEY (<sent columns>).",
 														  tk_qualified_name(lacking)));
-	if (OidIsValid(lacking) && !tk_sets_identities(d) && !tk_is_altered_at_source(lacking))
+	if (OidIsValid(lacking) && !tk_options_of(d)->sets_any_identity && !tk_is_altered_at_source(lacking))
 		return psprintf("The table is sent once it has a primary key. If it can't get one, %s gives it and "
 						"later tables a replica identity, such as FULL.",
 						tk_propose_pipeline_options(d, "{\"set_replica_identity\": true}"));

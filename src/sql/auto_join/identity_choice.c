@@ -3,7 +3,7 @@
  *	  Chooses the replica identity that the option set_replica_identity gives a table.
  *
  *	CREATE TABLE tags (name text NOT NULL UNIQUE);		-- USING INDEX tags_name_key
- *	CREATE TABLE clicks (url text);						-- FULL
+ *	CREATE TABLE clicks (url text);						-- FULL, but only if the option is set to true
  *
  * A table has one replica identity for all pipelines and publications, so the choice must suit them all.  We take the
  * first of these that does: the primary key; the index that we have chosen before, so that keys stay the same; another
@@ -20,8 +20,10 @@
 #include "utils/rel.h"
 
 #include "server/catalog/gate.h"
+#include "server/catalog/members.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
 #include "server/table/column_masks.h"
 #include "server/table/hypertables.h"
 #include "server/table/identity.h"
@@ -45,6 +47,8 @@ typedef struct Needs
 {
 	Relation	leaf;
 	bool		wanted;			/* a pipeline asks for an identity */
+	bool		requested;		/* ... because a user has set its option, so FULL will do too */
+	bool		writes_need;	/* without one, PostgreSQL would refuse updates and deletes */
 	bool		in_use;			/* without one, writes would fail or records would lose their key */
 	bool		urgent;			/* it can't wait for the commit */
 	bool		keyless;		/* with FULL the records have no key, ... */
@@ -58,8 +62,10 @@ typedef struct Needs
 bool
 tk_sets_identities(const TkDefinition *d)
 {
-	return tk_has_option(d->raw_options, "set_replica_identity") &&
-		tk_options_of(d)->set_replica_identity;
+	const TkPipelineOptions *options = tk_options_of(d);
+
+	return options->sets_any_identity ||
+		(options->set_replica_identity && d->publication == NULL && d->patterns.include != NULL);
 }
 
 static bool
@@ -130,6 +136,7 @@ add_publication(Needs *needs, Oid relid, const Publication *publication)
 		add_column_list(needs, listed, false);
 	needs->no_full |= listed != NIL;
 	needs->in_use |= old_rows;
+	needs->writes_need |= old_rows && !tk_is_member(PublicationRelationId, publication->oid);
 	if (old_rows && membership->filter != NULL)
 		add_filter(needs, relid, stringToNode(membership->filter));
 }
@@ -219,6 +226,7 @@ add_old_rows(Needs *needs, const TkSentTable *table, bool pending, bool refuses)
 	needs->logged = list_concat(list_concat(needs->logged, key), table->entry->partition_by);
 	add_row_filter(needs, table, root, pending);
 	needs->keyless |= key == NIL;
+	needs->writes_need |= refuses && !pending;
 	needs->compacted |= key == NIL && !refuses && tk_is_known_as_compacted(table);
 
 	/*
@@ -262,15 +270,24 @@ is_child_of_given(const TkIdentityCase *given, Oid relid)
 		tk_make_table_entry(given->relid, given->options, given->d->name)->children;
 }
 
+/* Nobody has asked for a change of a child, which no pattern matches.  A relay's copy gets the source's identity. */
+static bool
+wants_index(const TkDefinition *d, Oid relid, Oid leaf)
+{
+	return tk_options_of(d)->set_replica_identity && tk_is_wanted_by_patterns(d, relid) &&
+		(leaf == relid || get_rel_relispartition(leaf)) && !tk_is_altered_at_source(leaf);
+}
+
 static void
 add_pipeline(Needs *needs, const TkDefinition *d, Oid relid, const TkIdentityCase *given)
 {
-	const TkPipelineOptions *options = tk_options_of(d);
+	Oid			leaf = RelationGetRelid(needs->leaf);
 	bool		is_given_pipeline = given->d != NULL && d == given->d;
 	bool		is_given = is_given_pipeline && relid == given->relid;
 	bool		sent = tk_publishes_table(d, relid);
 	const TkTableEntry *entry;
 	const TkSentTable *table;
+	bool		is_owned;
 
 	if (is_given_pipeline && is_child_of_given(given, relid))
 		return;
@@ -281,7 +298,7 @@ add_pipeline(Needs *needs, const TkDefinition *d, Oid relid, const TkIdentityCas
 	if (entry == NULL && !sent)
 		return;
 	table = tk_make_sent_table(d, relid, entry);
-	if (!tk_sends_rows_of(table, RelationGetRelid(needs->leaf)))
+	if (!tk_sends_rows_of(table, leaf))
 		return;
 	needs->in_use |= sent && OidIsValid(RelationGetReplicaIndex(needs->leaf));
 	add_masks(needs, table);
@@ -292,9 +309,9 @@ add_pipeline(Needs *needs, const TkDefinition *d, Oid relid, const TkIdentityCas
 		return;
 	add_old_rows(needs, table, is_given || !sent,
 				 (is_given && given->named) || (sent && !tk_may_withhold(d, relid, table->operations)));
-	needs->wanted |= (is_given_pipeline && given->advice) ||
-		(options->set_replica_identity && tk_is_table_of(relid, d->owner) &&
-		 tk_is_table_of(RelationGetRelid(needs->leaf), d->owner));
+	is_owned = tk_is_table_of(relid, d->owner) && tk_is_table_of(leaf, d->owner);
+	needs->requested |= (is_given_pipeline && given->advice) || (is_owned && tk_options_of(d)->sets_any_identity);
+	needs->wanted |= needs->requested || (is_owned && wants_index(d, relid, leaf));
 }
 
 static void
@@ -369,14 +386,18 @@ find_best_index(const Needs *needs)
 	return best;
 }
 
-/* A setting of ours that no pipeline wants any more is still kept valid for as long as something depends on it. */
+/*
+ * A setting of ours that no pipeline wants any more is still kept valid for as long as something depends on it.
+ * Unrequested, FULL only replaces an index of ours without which the application's writes would fail.
+ */
 static TkIdentity
-choose_identity(const Needs *needs, TkIdentity current, bool releases)
+choose_identity(const Needs *needs, TkIdentity current, bool own, bool releases)
 {
 	const TkIdentity none = {REPLICA_IDENTITY_DEFAULT, InvalidOid};
 	const TkIdentity full = {REPLICA_IDENTITY_FULL, InvalidOid};
 	const TkUniqueIndex *best = find_best_index(needs);
 	bool		keeps_full = current.kind == REPLICA_IDENTITY_FULL && !needs->no_full;
+	bool		may_get_full = needs->requested || (own && needs->writes_need);
 
 	if (best != NULL && best->primary)
 		return none;
@@ -387,7 +408,7 @@ choose_identity(const Needs *needs, TkIdentity current, bool releases)
 	{
 		REPLICA_IDENTITY_INDEX, best->oid
 	};
-	return keeps_full || (!needs->no_full && !needs->compacted) ? full : none;
+	return keeps_full || (may_get_full && !needs->no_full && !needs->compacted) ? full : none;
 }
 
 static bool
@@ -402,7 +423,7 @@ choose_for_leaf(Relation leaf, const TkIdentityCase *given, TkIdentityChoice *ch
 	find_needs(&needs, given);
 	if (!own && !needs.wanted)
 		return false;
-	choice->identity = choose_identity(&needs, current, given->releases);
+	choice->identity = choose_identity(&needs, current, own, given->releases);
 	if (!own && choice->identity.kind == REPLICA_IDENTITY_DEFAULT && find_best_index(&needs) == NULL)
 		return false;
 	choice->keyless = needs.keyless && choice->identity.kind == REPLICA_IDENTITY_FULL;

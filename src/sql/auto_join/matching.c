@@ -22,6 +22,7 @@
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
 #include "server/relayed/handover.h"
+#include "server/table/children.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/auto_join/admission.h"
@@ -31,6 +32,7 @@
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/auto_join/withheld.h"
+#include "sql/masks/masked.h"
 #include "sql/masks/masked_topics.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/joining.h"
@@ -38,6 +40,8 @@
 #include "sql/tables/selection.h"
 #include "sql/tables/table_rules.h"
 #include "sql/tables/tables.h"
+#include "sql/warnings/review.h"
+#include "sql/warnings/review_children.h"
 #include "sql/warnings/topic_history.h"
 
 /* Nobody reviews a table that joins by itself, so it stays out if it might reveal what was hidden until now. */
@@ -168,11 +172,43 @@ tk_has_stopped_matching(const TkDefinition *d, const TkTouched *table)
 		 (!tk_selects_table(&d->patterns, relid) || (!d->routing.leaves && get_rel_relispartition(relid))));
 }
 
+/* By its new name a child may begin or cease to be sent as its parent, and so may its own children. */
+static void
+follow_renamed_child(const TkDefinition *d, const TkTouched *table)
+{
+	Oid			relid = table->relid;
+	List	   *parents = get_rel_relispartition(relid) ? NIL : tk_parents_of(relid);
+	bool		was_unmatched;
+	ListCell   *lc;
+
+	if (parents == NIL || !tk_sends_unmatched_children(d) || OidIsValid(tk_sending_parent(d->pipeline_id, relid)))
+		return;
+	was_unmatched = tk_is_unmatched_name(d, relid, table->schema, table->name);
+	if (was_unmatched == tk_is_unmatched(d, relid))
+		return;
+	tk_masks_change(relid);
+	tk_definition_follows(d->pipeline_id);
+	tk_note(TK_NOTE_CHANGED, relid, InvalidOid, NULL);
+	if (!was_unmatched)
+	{
+		tk_copy_attached(d, relid);
+		return;
+	}
+	foreach(lc, parents)
+	{
+		Oid			root = tk_find_sending(d, lfirst_oid(lc)).root;
+
+		if (OidIsValid(root) && !tk_refuses_children(d->pipeline_id, root))
+			tk_warn_of_departed_child(d, root, relid);
+	}
+}
+
 void
 tk_match_again(const TkDefinition *d, const TkTouched *table)
 {
 	Oid			relid = table->relid;
 
+	follow_renamed_child(d, table);
 	if (d->publication != NULL)
 	{
 		if (!tk_selects_name(&d->patterns, table->schema, table->name) && tk_publishes_table(d, relid))

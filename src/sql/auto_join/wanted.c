@@ -15,6 +15,7 @@
 
 #include "server/catalog/proposals.h"
 #include "server/oids.h"
+#include "server/relayed/copy_marks.h"
 #include "server/table/children.h"
 #include "server/table/sending.h"
 #include "sql/auto_join/wanted.h"
@@ -38,6 +39,7 @@ matches_patterns(const TkDefinition *d, Oid relid)
 		has_wanted_kind(d, relid) &&
 		tk_selects_table(&d->patterns, relid) && get_rel_persistence(relid) != RELPERSISTENCE_TEMP &&
 		!OidIsValid(tk_sending_parent(d->pipeline_id, relid)) &&
+		!(tk_sends_unmatched_children(d) && tk_is_copied_as_child(relid)) &&
 		!OidIsValid(getExtensionOfObject(RelationRelationId, relid));
 }
 

@@ -9,9 +9,11 @@
 #include "catalog/pg_class.h"
 #include "utils/lsyscache.h"
 
+#include "server/oids.h"
 #include "server/relayed/relay_copies.h"
 #include "server/subtransaction.h"
 #include "server/table/identity.h"
+#include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/auto_join/identity_choice.h"
 #include "sql/check/planned_identities.h"
@@ -79,12 +81,9 @@ tk_plan_identities(TkCheckReport *report, const TkDefinition *d, const TkTableEn
 	Planning	plan = {
 		.report = report,.given = {.d = d,.relid = entry->relid,.options = entry->options,.named = named}
 	};
-	List	   *tables = list_make1_oid(entry->relid);
 	ListCell   *lc;
 
-	if (entry->children || get_rel_relkind(entry->relid) == RELKIND_PARTITIONED_TABLE)
-		tables = tk_tables_below(tables);
-	foreach(lc, tables)
+	foreach(lc, tk_make_oid_set(tk_sent_leaves_of(d, entry->relid)))
 	{
 		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_RELATION &&
 			OidIsValid(tk_without_replica_identity(lfirst_oid(lc))))

@@ -72,7 +72,7 @@ typedef struct TablePlanning
 	List	   *candidates;		/* of Candidate */
 	List	   *members;		/* the set of tables that were given, are published or are sent */
 	List	   *roots;			/* OIDs of the partitioned tables that are accepted so far */
-	List	   *parents;		/* OIDs of the candidates with the option children */
+	List	   *entries;		/* the TkTableEntry of each candidate that the pipeline is to have */
 	HTAB	   *topics;			/* of TkPlannedTopic */
 } TablePlanning;
 
@@ -139,8 +139,8 @@ add_candidates(TablePlanning *planning, const List *relids, Reason reason)
 		if (!passes(table, parse_options))
 			continue;
 		planning->candidates = lappend(planning->candidates, table);
-		if (table->entry->children)
-			planning->parents = lappend_oid(planning->parents, table->relid);
+		if (reason != REASON_MASKED)
+			planning->entries = lappend(planning->entries, unconstify(TkTableEntry *, table->entry));
 	}
 }
 
@@ -163,8 +163,7 @@ add_sent_tables(TablePlanning *planning)
 
 		table->entry = each->entry;
 		planning->candidates = lappend(planning->candidates, table);
-		if (table->entry->children)
-			planning->parents = lappend_oid(planning->parents, table->relid);
+		planning->entries = lappend(planning->entries, unconstify(TkTableEntry *, table->entry));
 	}
 }
 
@@ -224,8 +223,9 @@ find_candidates(TablePlanning *planning, const List *given)
 	add_chosen_tables(planning);
 
 	/* create_pipeline() has stored the options of all these tables when it comes to the patterns. */
-	tk_assume_sending_parents(tk_make_oid_set(planning->parents));
+	tk_assume_tables(planning->entries);
 	add_members(planning, tk_tables_wanted_by_patterns(&pipeline->d), REASON_MATCHED);
+	tk_assume_tables(planning->entries);
 }
 
 /* ----------------------------------------------------------------
@@ -558,8 +558,7 @@ report_findings(const TkPlannedPipeline *pipeline, const TkPlannedTable *table, 
 	foreach(lc, tk_list_findings(table->sent))
 		tk_report_table_warning(pipeline, table, ((TkWarning *) lfirst(lc))->reason, ((TkWarning *) lfirst(lc))->hint);
 	if (problem != NULL && (entry->ignored_warnings & TK_WARNING_BIT(problem->kind)) == 0 &&
-		tk_problem_concerns(problem, entry->children ? tk_tables_below(list_make1_oid(entry->relid)) :
-							tk_leaves_of(entry->relid)))
+		tk_problem_concerns(problem, tk_sent_leaves_of(&pipeline->d, entry->relid)))
 		tk_report_table_warning(pipeline, table, problem->reason, problem->hint);
 }
 
@@ -592,7 +591,7 @@ review_tables(const TkPlannedPipeline *pipeline)
 void
 tk_forget_assumptions(void)
 {
-	tk_assume_sending_parents(NIL);
+	tk_assume_tables(NIL);
 	tk_forget_assumed_identities();
 }
 

@@ -349,7 +349,8 @@ tk_compare_table(const TkDefinition *d, const TkDescription *before)
 
 	if (sent && before->records != after->records)
 		tk_judge_options(before, after, judge_options);
-	if (sent && before->table->entry->children && !after->table->entry->children)
+	if (sent && ((before->table->entry->children && !after->table->entry->children) ||
+				 tk_oids_not_in_set(before->children, after->children) != NIL))
 		tk_keep_keys_of_members(d, before->relid, after->table->entry);
 	return (tk_diff(before, after, NULL).bits & OTHER_RECORDS) != 0;
 }

@@ -26,6 +26,7 @@
 #include "server/catalog/proposals.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/table/children.h"
 #include "server/table/column_masks.h"
 #include "server/table/field_names.h"
 #include "server/table/former_fields.h"
@@ -88,8 +89,6 @@ describe_records(TkDescription *description, TkRelation *shape)
 	bool		hashed = false;
 
 	describe_fields(description, shape);
-	description->has_children = table->entry->children && get_rel_relkind(table->relid) == RELKIND_RELATION &&
-		list_delete_oid(tk_sent_leaves(table), table->relid) != NIL;
 	description->values = tk_digest_planned_values(table, shape);
 	description->unmasked_values = shape->masked ? digest_unmasked(table) : description->values;
 	tk_describe_shape_key(table, shape, NIL);
@@ -133,7 +132,8 @@ digest_description(TkDescription *description)
 
 	description->selection = 0;
 	tk_digest_number(&description->selection, (uint64) description->operations);
-	tk_digest_number(&description->selection, description->has_children);
+	foreach(lc, description->children)
+		tk_digest_number(&description->selection, lfirst_oid(lc));
 	tk_digest_number(&description->selection, description->masks);
 	tk_digest_text(&description->selection, description->filter);
 	for (int number = -1; (number = bms_next_member(description->sent, number)) >= 0;)
@@ -177,6 +177,7 @@ describe_options(TkDescription *description)
 	description->operations = table->operations;
 	if (table->options->layout.deletes == TK_DELETES_DROP)
 		description->operations &= ~TK_OP_DELETE;
+	description->children = tk_sent_children(table->d, table->relid);
 	digest_description(description);
 	MemoryContextDelete(work);
 }
@@ -255,7 +256,7 @@ tk_describe_again(const TkDescription *earlier)
 	again.table = earlier->table;
 	again.mask_sources = earlier->mask_sources;
 	describe_options(&again);
-	again.has_children = earlier->has_children;
+	again.children = earlier->children;
 	if (again.secret != NULL && earlier->secret != NULL)
 		again.secret = earlier->secret;
 	digest_description(&again);
@@ -405,7 +406,7 @@ diff_options(const TkDescription *before, const TkDescription *after)
 	if (!before->table->options->generated_columns && after->table->options->generated_columns &&
 		!bms_is_subset(after->sent, before->sent))
 		bits |= TK_DIFF_GENERATED;
-	if (before->has_children && !new->children)
+	if (tk_oids_not_in_set(before->children, after->children) != NIL)
 		bits |= TK_DIFF_CHILDREN_LEFT;
 	return bits | tk_diff_filters(before->filter, after->filter) |
 		tk_diff_operations(before->operations, after->operations);

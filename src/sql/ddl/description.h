@@ -36,7 +36,7 @@ typedef struct TkDescription
 	int			operations;		/* TK_OP_* bits of the operations that make records */
 	Bitmapset  *sent;			/* the numbers of the columns that have fields */
 	const char *filter;			/* of the option "where", as a node tree; NULL: all rows pass */
-	bool		has_children;	/* the rows of children are sent as the table's own */
+	List	   *children;		/* the set of those whose rows are sent as the table's own */
 	uint64		key;			/* digests of how keys and values are written */
 	uint64		values;
 	uint64		unmasked_values;	/* the same without the table's masks */

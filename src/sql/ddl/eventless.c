@@ -34,7 +34,7 @@ static bool
 sends_truncation(const TkSentTable *table, const List *truncated)
 {
 	return (table->operations & TK_OP_TRUNCATE) != 0 && tk_oid_set_has(truncated, table->relid) &&
-		!tk_has_children_beyond(table->d->pipeline_id, table->relid, truncated);
+		!tk_has_children_beyond(table->d, table->relid, truncated);
 }
 
 static bool

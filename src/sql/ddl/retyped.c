@@ -20,6 +20,7 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/proposals.h"
+#include "server/table/children.h"
 #include "server/table/field_names.h"
 #include "server/table/former_fields.h"
 #include "server/table/leaves.h"
@@ -117,9 +118,9 @@ find_merged_children(const TkSentTable *table, const char *name)
 	List	   *children = NIL;
 	ListCell   *lc;
 
-	foreach(lc, table->entry->children ? tk_sent_leaves(table) : NIL)
+	foreach(lc, tk_sent_children(table->d, table->relid))
 	{
-		if (lfirst_oid(lc) != table->relid && has_own_column(lfirst_oid(lc), name))
+		if (has_own_column(lfirst_oid(lc), name))
 			children = lappend_oid(children, lfirst_oid(lc));
 	}
 	return children;

@@ -26,6 +26,18 @@ is_unfit(const TkColumnMask *column, const List *key)
 	return tk_spoils_key(column->mask) && (column->mask->kind == TK_MASK_OMIT || tk_has_column(key, column->name));
 }
 
+static void
+add_generated_key(TkReview *review, const TkColumnMask *column)
+{
+	const TkSentTable *table = review->table;
+
+	tk_add_finding_with(review, TK_WARNING_NOT_SENT, TK_TRAIT_HIDDEN_KEY,
+						psprintf(TK_HIDDEN_KEY "%s needs column \"%s\", which is computed from a hidden column, "
+								 "so the table is not sent", tk_qualified_name(table->relid), column->name),
+						psprintf("A key can have the mask \"hash\". If all generated columns may be sent in clear, %s.",
+								 tk_propose_pipeline_options(table->d, "{\"generated_columns\": true}")));
+}
+
 void
 tk_review_hidden_key(TkReview *review, const List *key)
 {
@@ -45,6 +57,8 @@ tk_review_hidden_key(TkReview *review, const List *key)
 			ruled = list_append_unique_ptr(ruled, column->name);
 		else if (is_unfit(column, key) && column->origin == TK_BY_MASK)
 			masked = list_append_unique_ptr(masked, column->name);
+		else if (column->origin == TK_BY_GENERATED)
+			add_generated_key(review, column);
 	}
 	if (ruled != NIL)
 		remedy = tk_propose_allowing(table->d, table->relid, ruled);

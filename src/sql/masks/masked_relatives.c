@@ -18,6 +18,7 @@
 #include "server/oids.h"
 #include "server/options/dated_options.h"
 #include "server/options/option_values.h"
+#include "server/table/children.h"
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
 #include "sql/masks/kept_hidden.h"
@@ -57,13 +58,17 @@ needs_guard(const TkDefinition *d, Oid relid)
 }
 
 Oid
-tk_find_former_root(const TkDefinition *d, Oid parent)
+tk_find_former_root(const TkDefinition *d, Oid child, Oid parent)
 {
 	Oid			root = tk_find_sending(d, parent).root;
 
 	if (!OidIsValid(root) || get_rel_relkind(parent) == RELKIND_PARTITIONED_TABLE)
 		return root;
-	return tk_sends_children(d->pipeline_id, root) ? root : InvalidOid;
+	if (tk_sends_children(d->pipeline_id, root))
+		return root;
+	if (!tk_sends_unmatched_children(d) || tk_refuses_children(d->pipeline_id, root))
+		return InvalidOid;
+	return tk_is_unmatched(d, child) ? root : InvalidOid;
 }
 
 TkMaskSources
@@ -214,7 +219,7 @@ tk_list_exposed_relatives(const TkDefinition *d, const TkRelinking *change)
 
 	if (!has_truncate(tk_load_masks(d, tk_make_oid_set(list_concat(left, family)))))
 		return NIL;
-	if (change->lost == NIL || OidIsValid(tk_find_former_root(d, linitial_oid(change->lost))))
+	if (change->lost == NIL || OidIsValid(tk_find_former_root(d, change->relid, linitial_oid(change->lost))))
 		family = tk_oids_not_in_set(family, moved);
 	foreach(lc, tk_filter_tables(d, family, needs_guard))
 		exposed = append_sources(exposed, tk_load_former_sources(d, lfirst_oid(lc), change));

@@ -32,7 +32,7 @@ extern TkMaskSources tk_load_lasting_sources(const TkDefinition *d, Oid relid);
 extern TkMaskSources tk_load_former_sources(const TkDefinition *d, Oid relid, const TkRelinking *change);
 
 /* Were the rows of a former child of this parent sent as those of an ancestor?  Returns that ancestor, or Invalid. */
-extern Oid	tk_find_former_root(const TkDefinition *d, Oid parent);
+extern Oid	tk_find_former_root(const TkDefinition *d, Oid child, Oid parent);
 
 /* Gives the table the masks of these columns (TkColumnMask) as kept ones.  warns: the warning shall name them. */
 extern void tk_keep_masks(const TkDefinition *d, Oid relid, const List *columns, bool warns);

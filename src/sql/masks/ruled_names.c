@@ -373,7 +373,7 @@ void
 tk_keep_detached_hidden(const TkDefinition *d, const TkRelinking *change, Oid parent)
 {
 	Oid			relid = change->relid;
-	Oid			root = tk_find_former_root(d, parent);
+	Oid			root = tk_find_former_root(d, relid, parent);
 	bool		was_sent_with_root = OidIsValid(root);
 	const TkTableEntry *entry = tk_load_table_entry(d, was_sent_with_root ? root : parent);
 	ListCell   *lc;

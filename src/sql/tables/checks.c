@@ -40,6 +40,7 @@
 #include "server/relayed/relay_copies.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/registry.h"
+#include "server/table/column_masks.h"
 #include "server/table/field_names.h"
 #include "server/table/generated_columns.h"
 #include "server/table/identity.h"
@@ -709,6 +710,20 @@ tk_default_key(const TkDefinition *d, Oid relid, int operations)
 	return key;
 }
 
+static Bitmapset *
+find_hidden_generated(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
+{
+	Bitmapset  *hidden = NULL;
+	ListCell   *lc;
+
+	foreach(lc, tk_find_column_masks(d, relid, entry))
+	{
+		if (((const TkColumnMask *) lfirst(lc))->origin == TK_BY_GENERATED)
+			hidden = bms_add_member(hidden, ((const TkColumnMask *) lfirst(lc))->number);
+	}
+	return hidden;
+}
+
 /* Returns a column of the table's default key that isn't published, or NULL if there is none. */
 static char *
 unpublished_key_column(const TkDefinition *d, const Publication *publication, Oid relid,
@@ -722,6 +737,8 @@ unpublished_key_column(const TkDefinition *d, const Publication *publication, Oi
 	if (!RelationIsValid(rel))
 		return NULL;
 	published = tk_sent_columns(d, rel, publication, tk_column_list(relid, tk_publication_of_table(d, relid)));
+	if (tk_list_generated_columns(relid) != NIL)
+		published = bms_del_members(published, find_hidden_generated(d, relid, entry));
 	foreach(lc, tk_own_key(rel, d->routing.primary_key))
 	{
 		if (result == NULL && (!bms_is_member(get_attnum(relid, lfirst(lc)), published) ||
@@ -742,7 +759,7 @@ check_default_key(const TkDefinition *d, const Publication *publication, Oid rel
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("key column \"%s\" of table %s is not published, so records of pipeline \"%s\" would have no key",
 						column, tk_qualified_name(relid), d->name),
-				 errdetail("PostgreSQL doesn't publish generated columns, and columns that a column list leaves out."),
+				 errdetail("A column list leaves it out, or it is a generated column that the pipeline omits."),
 				 get_attgenerated(relid, get_attnum(relid, column)) == ATTRIBUTE_GENERATED_STORED ?
 				 errhint("Set the pipeline's option generated_columns to true.") :
 				 errhint("Use ALTER TABLE %s REPLICA IDENTITY USING INDEX <an index of published columns>%s.",

@@ -164,7 +164,7 @@ tk_resync(PG_FUNCTION_ARGS)
 void
 tk_forget_copy(const TkDefinition *d, Oid relid)
 {
-	List	   *tables = lcons_oid(relid, tk_sent_children(d->pipeline_id, relid));
+	List	   *tables = lcons_oid(relid, tk_sent_children(d, relid));
 	ListCell   *lc;
 
 	if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE)

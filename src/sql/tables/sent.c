@@ -100,10 +100,12 @@ tk_sends_rows_of(const TkSentTable *table, Oid member)
 
 	if (member == table->relid || get_rel_relkind(table->relid) == RELKIND_PARTITIONED_TABLE)
 		return true;
-	if (!table->entry->children)
+	if (!table->entry->children && !tk_takes_unmatched_children(table->d, table->entry))
 		return false;
-	parent = tk_sending_parent(table->d->pipeline_id, member);
-	return parent == table->relid || !OidIsValid(parent);
+	parent = tk_root_of_child(table->d, member);
+	if (OidIsValid(parent) || table->entry->children)
+		return parent == table->relid || !OidIsValid(parent);
+	return tk_is_unmatched(table->d, member) && !list_member_oid(tk_tables_above(list_make1_oid(member)), table->relid);
 }
 
 List *

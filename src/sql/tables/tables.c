@@ -55,6 +55,7 @@
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
 #include "server/runtime/shared_topics.h"
+#include "server/table/children.h"
 #include "server/table/generated_columns.h"
 #include "server/table/identity.h"
 #include "server/table/leaves.h"
@@ -88,6 +89,7 @@
 #include "sql/tables/tables.h"
 #include "sql/warnings/compaction.h"
 #include "sql/warnings/review.h"
+#include "sql/warnings/review_children.h"
 #include "sql/warnings/topic_history.h"
 
 PG_FUNCTION_INFO_V1(tk_add_table);
@@ -912,8 +914,11 @@ tk_store_table_options(const TkDefinition *d, Oid relid, Jsonb *raw)
 		tk_insert_row("pipeline_table",
 					  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)), options));
 
-	/* Each process would read the options of all tables again, and a new row without any changes nothing for it. */
-	if (row == NULL && JB_ROOT_COUNT(raw) == 0)
+	/*
+	 * Each process would read the options of all tables again.  A new row without any changes nothing for it, but
+	 * the table's children get another root.
+	 */
+	if (row == NULL && JB_ROOT_COUNT(raw) == 0 && !tk_may_have_children(relid))
 		return;
 	tk_check_stored_masks(d->pipeline_id, relid);
 	tk_masks_change(relid);
@@ -1138,6 +1143,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 	bool		unmasked = tk_has_option(PG_GETARG_JSONB_P(2), "mask") && !tk_has_option(options, "mask");
 	bool		detached;
 	bool		compacted;
+	Oid			former_root;
 	const TkTableEntry *entry;
 	Jsonb	   *lasting;
 	Jsonb	   *own_masks;
@@ -1151,6 +1157,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 
 	tk_begin_privileged(&saved);
 	tk_check_not_sent_as_parent(d, relid);
+	former_root = tk_root_of_child(d, relid);
 	entry = tk_load_table_entry(d, relid);
 	if (entry != NULL && !entry->removed)
 		ereport(ERROR,
@@ -1184,6 +1191,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 		tk_warn_of_used_topic(d, relid);
 	if (tk_find_vacated(d, relid) != NULL)
 		tk_warn_of_repeated_events(d, relid, false);
+	tk_warn_of_departed_child(d, former_root, relid);
 	tk_occupy_name(d, relid);
 	tk_copy_joined(d, relid);	/* now, while nobody else can write to it: who begins later is sent by the stream */
 	end_call(d, relid, &saved);
@@ -1198,8 +1206,8 @@ tk_exclude_table(const TkDefinition *d, Oid relid)
 	bool		known = row != NULL && tk_is_null(row, "dropped_at") && tk_mark_dropped(row);
 	bool		published = unpublish_table(d, relid);
 
-	/* Its children aren't sent any more. */
-	if (known && tk_may_have_children(relid))
+	/* Its children aren't sent any more, and it doesn't become an unmatched child itself. */
+	if (known && (tk_may_have_children(relid) || tk_parents_of(relid) != NIL))
 		tk_masks_change(relid);
 	return known || published;
 }
@@ -1303,19 +1311,22 @@ refuse_stranger(const TkDefinition *d, Oid relid, Jsonb *change)
 			 errhint("Add it: %s.", tk_propose_return(d, relid, inherited, change))));
 }
 
-/* The table's children go to another topic than before, or to none.  Their writers are held up. */
-static void
-copy_children(const TkDefinition *d, Oid relid)
+void
+tk_follow_children(const TkDefinition *d, Oid relid, const List *before)
 {
+	List	   *after;
 	ListCell   *lc;
 
 	CommandCounterIncrement();
+	after = tk_sent_children(d, relid);
 	foreach(lc, tk_tables_below(list_make1_oid(relid)))
 	{
 		tk_keep_rerouted_hidden(d, lfirst_oid(lc));
-		if (lfirst_oid(lc) != relid && tk_publishes_leaf(d, lfirst_oid(lc)))
+		if (tk_oid_set_has(before, lfirst_oid(lc)) == tk_oid_set_has(after, lfirst_oid(lc)))
+			continue;
+		if (tk_publishes_leaf(d, lfirst_oid(lc)))
 			tk_copy_joined(d, lfirst_oid(lc));
-		else if (lfirst_oid(lc) != relid)
+		else
 			tk_forget_copy(d, lfirst_oid(lc));
 	}
 }
@@ -1352,6 +1363,7 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 	Jsonb	   *stored;
 	const TkDescription *described;
 	List	   *relatives = NIL;
+	List	   *sent_before;
 	bool		other_records;
 	char	   *what;
 
@@ -1403,6 +1415,7 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 	tk_provide_identity(d, relid, tk_merge_options(before, change), false);
 	described = tk_describe(tk_make_sent_table(d, relid, tk_make_table_entry(relid, before, d->name)),
 							TK_ASPECT_OPTIONS, NULL);
+	sent_before = tk_sent_children(d, relid);
 	stored = tk_merge_options(before, change);
 	check_options(d, relid, stored, owned, false);
 	if (tk_has_option(change, "mask"))
@@ -1426,8 +1439,8 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 		tk_follow_options(d, relid, true);
 	else if (other_records)
 		tk_follow_options(d, relid, false);
-	if (tk_parse_table_options(before, what)->children != tk_parse_table_options(stored, what)->children)
-		copy_children(d, relid);
+	if (!tk_has_same_option(before, stored, "children"))
+		tk_follow_children(d, relid, sent_before);
 	compare_relatives(d, relatives);
 
 	/* The tables that have shared its former topic may all mask a column that it has sent in clear. */

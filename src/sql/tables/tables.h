@@ -82,4 +82,7 @@ extern void tk_follow_column_name(const TkDefinition *d, const TkTableEntry *ent
  */
 extern void tk_warn_of_identity(const TkDefinition *d, const TkTableEntry *entry);
 
+/* Some children go to another topic now, or to none.  before: the set of those that were sent as this table. */
+extern void tk_follow_children(const TkDefinition *d, Oid relid, const List *before);
+
 #endif							/* TK_TABLES_H */

@@ -510,7 +510,8 @@ compare_table(MissedDdl *missed, const TkSentTable *table)
 	compare_names(missed, table, shape->topic);
 	if (table->entry->settings.nkeys == 0 && !table->entry->settings.keyless)
 		compare_keys(missed, table);
-	if (get_rel_relkind(table->relid) == RELKIND_PARTITIONED_TABLE || table->entry->children)
+	if (get_rel_relkind(table->relid) == RELKIND_PARTITIONED_TABLE || table->entry->children ||
+		list_length(tk_sent_leaves(table)) > 1)
 		find_removed_partitions(missed, table);
 }
 

@@ -4,9 +4,9 @@
  *
  *	CREATE TABLE measurements_2025 () INHERITS (measurements);
  *
- * A query on the parent returns the child's rows too, but the parent's topic gets them only with the option children.
- * Even then the child needs its own replica identity, because it inherits no primary key.  A hypertable is such a
- * parent with no rows of its own, so it is reported before it has its first chunk.
+ * A query on the parent returns the child's rows too, but the parent's topic gets them only if the parent takes the
+ * child (server/table/children.h).  Even then the child needs its own replica identity, because it inherits no primary
+ * key.  A hypertable is such a parent with no rows of its own, so it is reported before it has its first chunk.
  */
 #include "postgres.h"
 
@@ -18,14 +18,21 @@
 #include "utils/rel.h"
 
 #include "server/catalog/journal.h"
+#include "server/catalog/proposals.h"
 #include "server/catalog/warning_hints.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/table/children.h"
+#include "server/table/column_masks.h"
 #include "server/table/identity.h"
+#include "server/table/relatives.h"
 #include "server/table/sending.h"
 #include "server/table/table_key.h"
+#include "sql/ddl/rules.h"
 #include "sql/tables/filter.h"
 #include "sql/warnings/review.h"
+#include "sql/warnings/review_children.h"
+#include "sql/warnings/topic_history.h"
 
 void
 tk_note_altered_hypertables(void)
@@ -79,6 +86,43 @@ review_identity(TkReview *review)
 					   tk_suggest_altering(RelationGetRelid(child), "REPLICA IDENTITY FULL"));
 }
 
+/* Whoever sets "children": true has chosen the parent's columns, but nobody has decided on an unmatched child. */
+static void
+review_own_columns(TkReview *review)
+{
+	const TkSentTable *table = review->table;
+	Oid			child = RelationGetRelid(review->member);
+	ListCell   *lc;
+
+	foreach(lc, tk_list_columns(child))
+	{
+		const char *column = ((const TkColumnMask *) lfirst(lc))->name;
+
+		if (get_attnum(table->relid, column) != InvalidAttrNumber)
+			continue;
+		tk_add_finding(review, TK_WARNING_CHILDREN_NOT_SENT,
+					   psprintf("column \"%s\" of %s is not sent, because its rows go to the topic of table %s, "
+								"which lacks that column",
+								column, tk_qualified_name(child), tk_qualified_name(table->relid)),
+					   psprintf("If the parent's columns suffice, %s. For a topic of its own, add the child to the "
+								"pipeline.", tk_propose_table_options(table->d, table->relid, "{\"children\": true}")));
+		return;
+	}
+}
+
+void
+tk_warn_of_departed_child(const TkDefinition *d, Oid former_root, Oid child)
+{
+	TkDiff		diff = {.bits = TK_DIFF_CHILDREN_LEFT};
+	const TkSentTable *table;
+
+	if (!tk_publishes_table(d, former_root) || !tk_any_oid(tk_tables_below(list_make1_oid(child)), tk_has_rows))
+		return;
+	table = tk_load_sent_table(d, former_root);
+	tk_apply_rules(table, &diff);
+	tk_keep_keys_of_members(d, former_root, table->entry);
+}
+
 /*
  * A child that is sent to its own topic gives no warning, unless it is a chunk or its parent has the option children.
  */
@@ -87,13 +131,14 @@ tk_review_children(TkReview *review)
 {
 	const TkSentTable *table = review->table;
 	Oid			member = RelationGetRelid(review->member);
+	bool		takes_any = table->entry->children || tk_takes_unmatched_children(table->d, table->entry);
 
 	if (review->root->rd_rel->relkind != RELKIND_RELATION)
 		return;
-	if (!table->entry->children && tk_is_hypertable(review->root))
+	if (!takes_any && tk_is_hypertable(review->root))
 		add_unsent(review, psprintf("table %s is a hypertable, whose rows lie in chunks and are not sent to its topic",
 									tk_qualified_name(table->relid)));
-	else if (table->entry->children && tk_has_compression(review->root))
+	else if (takes_any && tk_has_compression(review->root))
 		tk_add_finding(review, TK_WARNING_COMPRESSED_CHUNKS,
 					   psprintf("hypertable %s may have compressed chunks, whose rows are not copied, "
 								"and can be deleted without events",
@@ -106,8 +151,13 @@ tk_review_children(TkReview *review)
 	if (member == table->relid)
 		return;
 	if (tk_sends_rows_of(table, member))
+	{
 		review_identity(review);
-	else if (!tk_oid_set_has(table->planned, member) &&
+		if (!table->entry->children)
+			review_own_columns(review);
+	}
+	else if (tk_is_hypertable(review->root) ? takes_any :
+			 !tk_oid_set_has(table->planned, member) &&
 			 (table->entry->children || !tk_publishes_leaf(table->d, member)))
 		add_unsent(review, psprintf("the rows of %s, which inherits from table %s, are not sent with it",
 									tk_qualified_name(member), tk_qualified_name(table->relid)));

@@ -91,9 +91,13 @@ my $body = query($node, 'SELECT body FROM toasted');
 #
 # While the pipeline is idle
 #
+query($node, q(SELECT kafka.alter_pipeline('ct', '{"toast": "placeholder"}')));
+settle($node, 'ct');
 query($node, 'UPDATE toasted SET n = 1');
 all_sent($node, 'ct');
-is(last_body(), '__debezium_unavailable_value', 'a topic that is not compacted gets a placeholder');
+is(last_body(), '__debezium_unavailable_value', 'the topic has a placeholder from the time of another option');
+query($node, q(SELECT kafka.alter_pipeline('ct', '{"toast": null}')));
+settle($node, 'ct');
 
 add_partitions(4, qw(grown keyless appended));
 set_policy('compact,delete', qw(toasted narrow whole));

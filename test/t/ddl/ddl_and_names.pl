@@ -97,8 +97,8 @@ SQL
 			'{"id":2} {"id":2,"n":2,"note":"b","d":7}',
 			'{"id":3} {"id":3,"n":5000000000,"note":"c","d":null}',
 			'{"id":1} {"id":1,"n":"1 pieces","d":8}',
-			'{"id":3} {"id":3,"n":"5000000000 pieces","D":null,"a":[1,null]}',
-			'{"id":5} {"id":5,"n":"five","D":5,"a":null}',
+			'{"id":3} {"id":3,"n":"5000000000 pieces","D":null,"g":6,"a":[1,null]}',
+			'{"id":5} {"id":5,"n":"five","D":5,"g":10,"a":null}',
 			'{"id":1} -'
 		]
 	});
@@ -268,8 +268,9 @@ SQL
 		'{p}.{s}.root' => [ map { "{\"id\":$_} {\"id\":$_}" } 1, 101, 102, 104 ]
 	});
 
-both_ways('a table that others inherit from: its own rows',
+both_ways('a table that others inherit from: its own rows, without the option children',
 	name   => 'heirs',
+	options => { children => \0 },
 	setup  => 'CREATE TABLE {s}.t (id int PRIMARY KEY); CREATE TABLE {s}.heir (more int, PRIMARY KEY (id)) INHERITS ({s}.t)',
 	tables => ['{s}.t'],
 	story  => ['INSERT INTO {s}.t VALUES (1); INSERT INTO {s}.heir VALUES (2, 2); UPDATE {s}.t SET id = id + 10; DELETE FROM {s}.t'],
@@ -331,8 +332,9 @@ SQL
 		topics => {
 			# a row that now matches the filter is sent as an insert, and one that doesn't match any more as a delete
 			'{p}.{s}.filtered' => [
-				'{"id":11} {"id":11,"n":1,"secret":"x"}', '{"id":12} {"id":12,"n":1,"secret":"x"}',
-				'{"id":11} -', '{"id":3} {"id":3,"n":3,"secret":"z"}'
+				'{"id":11} {"id":11,"n":1,"secret":"x","twice":22}',
+				'{"id":12} {"id":12,"n":1,"secret":"x","twice":24}',
+				'{"id":11} -', '{"id":3} {"id":3,"n":3,"secret":"z","twice":6}'
 			],
 			'{p}.{s}.listed' => [ '{"a":3} {"c":1,"a":3}', '{"a":3} {"c":1,"a":3}', '{"a":3} -', '{"a":4} {"b":2,"a":4}' ]
 		});

@@ -13,7 +13,7 @@ use Test::More;
 use TransactionalKafka;
 
 # Debezium makes no repairs.
-use_options(auto_repair => 'off');
+use_options(auto_repair => 'off', toast => 'placeholder');
 
 $ENV{PGCLIENTENCODING} = 'UTF8';
 my $node = new_node('main', "listen_addresses = '127.0.0.1'\n");

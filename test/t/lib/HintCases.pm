@@ -138,7 +138,7 @@ my @conditions = (
 	{   kind => 'not_sent', ways => [ [qr/add_table/] ],
 		provoke => 'ALTER TABLE %t RENAME TO %t_old; CREATE TABLE %t (id int PRIMARY KEY); INSERT INTO %t VALUES (7)' },
 	{   kind => 'children_not_sent', create => "$parent ALTER TABLE %t_child ADD PRIMARY KEY (id)",
-		ways => [ [qr/set_table/] ] },
+		options => { children => 'false' }, ways => [ [qr/set_table/] ] },
 	{ kind => 'child_identity', create => $parent, options => { children => 'true' }, ways => [ [$ddl] ] },
 	{   kind => 'child_identity', name => 'weaker_partitions', ways => [ [$ddl] ], rounds => 2,
 		create => "$partitioned ALTER TABLE %t REPLICA IDENTITY FULL" },

@@ -198,7 +198,7 @@ is(list_identities('.*'), $own, 'drop_relay() takes back only the identities tha
 query($source, query($relay, q(SELECT kafka.clean_source_sql('ri'))));
 
 create_storing_relay($relay, 'ri', $source);
-is(list_identities('.*'), $own, 'the option is off by default');
+is(list_identities('.*'), $own =~ s/stepwise:d/stepwise:i/r, 'by default a table gets only an index');
 query($relay, "CALL kafka.alter_relay('ri', $options)");
 catch_up($relay);
 is(list_identities('clicks|stepwise'), 'clicks:f stepwise:i', 'alter_relay() turns it on');

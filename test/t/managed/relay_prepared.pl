@@ -276,7 +276,7 @@ is(count_copies(), $copies, 'none of these steps has copied a table');
 
 query($relay, q(CALL kafka.drop_pipeline('rp')));
 my ($removal) = try_sql($relay, q(CALL kafka.drop_relay('rp'))) =~ /WARNING: +only the administrator.*database: (.*)/s;
-is(list_leftovers($source), "kafka_relay_rp\nkafka_relay_rp_ddl\nkafka_relay_rp_sql",
+is(list_leftovers($source), "kafka_relay_rp\nkafka_relay_rp_ddl\nkafka_relay_rp_pre\nkafka_relay_rp_sql",
 	'the role drops the slot and the publications');
 is(try_as('heir', 'CREATE TABLE shop.after (id int PRIMARY KEY)') . logged($source, qr/could not describe \w/), '0',
 	'... and the event triggers do nothing');

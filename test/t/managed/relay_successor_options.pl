@@ -22,7 +22,7 @@ my %others = (
 		  max_concurrent_checkpoints retained_checkpoints standby_confirms tolerable_failed_checkpoints topic_config
 		  topic_partitions topic_replication_factor transaction_timeout)
 	],
-	'a relay refuses it' => [qw(generated_columns origin)]);
+	'a relay refuses it' => [qw(origin)]);
 
 my $node  = new_node('main');
 my $specs = slurp_file(dirname(__FILE__) . '/../../../src/server/options/options.c');

@@ -11,7 +11,7 @@ use TransactionalKafka;
 use Verify qw(verify repair);
 
 # The warnings must stay until the test has read them.
-use_options(auto_repair => 'off');
+use_options(auto_repair => 'off', children => \0);
 
 my $node = start_with_extension(
 	'timescaledb',

@@ -8,7 +8,8 @@ use Test::More;
 use TransactionalKafka;
 
 my $node = new_node('main');
-my $old  = '"follow": "table", "auto_repair": "off", "resend_history": true';
+my $rows = '"children": false, "generated_columns": false, "set_replica_identity": false';
+my $old  = qq("follow": "table", "auto_repair": "off", "resend_history": true, $rows);
 my $reset = <<'SQL';
 SELECT kafka.alter_pipeline(name, (SELECT jsonb_object_agg(key, 'null'::jsonb) FROM jsonb_each(old_defaults)))
 FROM kafka.pipeline WHERE old_defaults <> '{}'
@@ -27,23 +28,26 @@ create_server($node);
 foreach my $case (
 	[ 'a stored pipeline', 'stored', '{}', '{"old_defaults": null}', $old, '"snapshot": "none"' ],
 	[ 'options that the user has set', 'stored', '{"snapshot": "initial", "follow": "name", "auto_repair": "rows"}',
-		'{}', '"resend_history": true', '"snapshot": "initial", "follow": "name", "auto_repair": "rows"' ],
+		'{}', qq("resend_history": true, $rows), '"snapshot": "initial", "follow": "name", "auto_repair": "rows"' ],
 	[ 'the removed options', 'stored', '{"oversize": "dead_letter", "resync_after_rewrite": "on"}', '{}',
 		$old =~ s/"off"/"rows"/r, '"snapshot": "none", "undeliverable": "dead_letter"' ],
 	[ 'removed options without an effect', 'stored',
 		'{"oversize": "dead_letter", "undeliverable": "fail", "resync_after_rewrite": false}',
 		'{}', $old, '"snapshot": "none", "undeliverable": "fail"' ],
 	[ 'a successor that SQL creates', 'heir', '{}', '{}', $old ],
-	[ 'a successor in a container', 'container', '{}', '{}', '' ],
+	[ 'a successor in a container', 'container', '{}', '{}', $rows ],
+	[ 'a successor that spells an old default out', 'container', '{"children": false}', '{}', $rows ],
 	[ "a successor of today's release", 'heir', '{}', '{"old_defaults": {}}', '' ],
 	[ 'a successor of an upgraded pipeline', 'container', '{"follow": "name"}', qq({"old_defaults": {$old}}),
-		'"auto_repair": "off", "resend_history": true', '"follow": "name"' ],
+		$old =~ s/"follow": "table", //r, '"follow": "name"' ],
 	[ 'a relay with the defaults', 'relay', '{}', '{"store": true, "confirm": "disk"}',
-		'"store": true, "confirm": "disk"' ],
+		qq("store": true, "confirm": "disk", $rows) ],
 	[ 'a successor that names an option', 'relay', '{"confirm": "kafka"}', '{"store": true, "confirm": "disk"}',
-		'"store": true', '"confirm": "kafka"' ],
+		qq("store": true, $rows), '"confirm": "kafka"' ],
+	[ 'a relay that gives identities', 'relay', '{}', '{"options": {"set_replica_identity": true}}',
+		'"children": false, "generated_columns": false' ],
 	[ 'a relay without notes', 'relay', '{}', '{}', '' ],
-	[ 'the relay of a file', 'relay', '{}', '{"store": "auto", "confirm": "kafka"}', '' ])
+	[ 'the relay of a file', 'relay', '{}', '{"store": "auto", "confirm": "kafka"}', $rows ])
 {
 	my ($name, $subject, $given, $earlier, $kept, $other) = @$case;
 	my $options = join ', ', $kept || (), $other // ();
@@ -95,9 +99,10 @@ query($node, 'DROP TABLE swapped; CREATE TABLE swapped (id int PRIMARY KEY)', %i
 is(pipeline_field($node, 'aged', 'tables', %in), '{orders}', 'the restored pipeline follows no name');
 
 my $advice = q(SELECT state, found, hint FROM kafka.check('kafka', 'aged') WHERE item ~ '^(old defaults|option )');
+my $kept   = query($node, "SELECT jsonb '{$old}'");
 is( query($node, $advice, %in),
-	"ok|these defaults of an earlier release are kept: {$old}|To take today's defaults: SELECT kafka.alter_pipeline("
-	  . q['aged', '{"follow": null, "auto_repair": null, "resend_history": null}');],
+	"ok|these defaults of an earlier release are kept: $kept|To take today's defaults: SELECT kafka.alter_pipeline("
+	  . "'aged', '" . $kept =~ s/: [^,}]+/: null/gr . "');",
 	'kafka.check() lists the old defaults, and calls none of them idle');
 
 query($node, q(SELECT kafka.alter_pipeline('aged', '{"resend_history": true}')), %in);

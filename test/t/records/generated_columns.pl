@@ -55,10 +55,10 @@ query($node, "INSERT INTO $_ (id, n) VALUES (1, 1)") foreach @simple;
 
 fails_with(
 	$node,
-	q(CALL kafka.create_pipeline('ge_refused', 'kafka', '{keyed}')),
+	q(CALL kafka.create_pipeline('ge_refused', 'kafka', '{keyed}', options => '{"generated_columns": false}')),
 	qr/key column "twice" .* is not published.*generated_columns/s,
-	'a generated key needs the option');
-create_pipeline($node, 'ge_off', tables => ['plain'], options => { topic_partitions => 1 });
+	'a generated key must be sent');
+create_pipeline($node, 'ge_off', tables => ['plain'], options => { topic_partitions => 1, generated_columns => \0 });
 my %twins = (
 	tables => [ @simple, 'keyed', 'large' ],
 	options => {
@@ -130,7 +130,7 @@ END
 );
 $expected{excepted} = $expected{parted};
 is(join('', map { "$_\n" } events("ge_on1.public.$_")), $expected{$_}, "table $_") foreach @simple, 'keyed';
-is((events('ge_off.public.plain'))[1], 'u {"id":1} null {"id":1,"n":2}', 'the option is off by default');
+is((events('ge_off.public.plain'))[1], 'u {"id":1} null {"id":1,"n":2}', 'false leaves generated columns out');
 is_deeply(
 	[ values_of('after.body', (consume('ge_on1.public.large'))[ 0 .. 2 ]) ],
 	[ ('x' x 3000) x 3 ],

@@ -450,7 +450,7 @@ CREATE TABLE parents (id int PRIMARY KEY);
 CREATE TABLE children (id int PRIMARY KEY, parent int REFERENCES parents ON DELETE CASCADE);
 SQL
 create_pipeline($node, 'rec_shapes', tables => [ 'parts', 'shapes', '"Äpfel & Birnen"."x.y ""z"""', 'parents', 'children' ],
-	options => { envelope => 'plain', operations => $all });
+	options => { auto_repair => 'off', envelope => 'plain', operations => $all });
 create_pipeline($node, 'rec_none', tables => ['none'], options => { operations => 'insert' });
 query($node, <<'SQL');
 INSERT INTO parts VALUES (1, 'eu', 'a'), (2, 'us', 'b');
@@ -488,11 +488,11 @@ records_are('rec_shapes.public.parts', \&shown,
 	'partitions: the topic, columns and key of the root, whatever their own order');
 records_are('rec_shapes.public.shapes', \&shown,
 	[
-		'{"id":1} {"id":1,"a":10}',
-		'{"id":2} {"id":2,"a":20}',
-		'{"id":3} {"id":3,"a":30,"d":7}',
-		'{"id":4} {"id":4,"a":"none","d":null}',
-		'{"id":5} {"id":5,"amount":"five"}'
+		'{"id":1} {"id":1,"twice":2,"a":10}',
+		'{"id":2} {"id":2,"twice":4,"a":20}',
+		'{"id":3} {"id":3,"twice":6,"a":30,"d":7}',
+		'{"id":4} {"id":4,"twice":8,"a":"none","d":null}',
+		'{"id":5} {"id":5,"twice":10,"amount":"five"}'
 	],
 	'each row in the shape it had; a rewrite of the table sends nothing');
 records_are('rec_none.public.none', \&brief, ['- {"before":null,"after":{},"op":"c"}'], 'a table without columns');
@@ -513,7 +513,7 @@ records_are('rec_shapes.public.parents', \&shown,
 query($node, "CALL kafka.pause('rec_shapes')");
 query($node, "INSERT INTO shapes VALUES (6, DEFAULT, 'six'); DROP TABLE shapes");
 query($node, "CALL kafka.resume('rec_shapes')");
-records_are('rec_shapes.public.shapes', \&shown, ['{"id":6} {"id":6,"amount":"six"}'], 'INSERT; DROP TABLE while lagging');
+records_are('rec_shapes.public.shapes', \&shown, ['{"id":6} {"id":6,"twice":12,"amount":"six"}'], 'INSERT; DROP TABLE while lagging');
 $node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_')") foreach 'shapes', 'none';
 
 #

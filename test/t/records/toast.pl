@@ -92,7 +92,7 @@ sub drop_pipelines
 }
 
 #
-# The default follows the topic
+# The default fetches for each topic
 #
 create_table($_, 1) foreach 'kept', 'compacted';
 create_topic("$_.public.compacted", { 'cleanup.policy' => 'compact' }) foreach 'to_default', 'to_never';
@@ -101,11 +101,11 @@ create_pipeline($node, 'to_never', tables => ['compacted'], options => { %base, 
 query($node, 'UPDATE kept SET n = 1; UPDATE compacted SET n = 1; UPDATE kept SET id = 2; UPDATE compacted SET id = 2');
 all_sent($node, $_) foreach 'to_default', 'to_never';
 is(rows_of('to_default.public.compacted'), 'u 1 a5000, c 2 a5000', 'a compacted topic gets the value');
-is(rows_of('to_default.public.kept'), 'u 1 ?, c 2 a5000', 'another topic gets it only under a new key');
-is(rows_of('to_never.public.compacted'), 'u 1 ?, c 2 a5000', 'so does a compacted one with "placeholder"');
-is(counted('to_default'), '3|0', 'the values that were read are counted');
+is(rows_of('to_default.public.kept'), 'u 1 a5000, c 2 a5000', 'another topic gets the value too');
+is(rows_of('to_never.public.compacted'), 'u 1 ?, c 2 a5000', 'with "placeholder" only a new key gets the value');
+is(counted('to_default'), '4|0', 'the values that were read are counted');
 is(query($node, q(SELECT toast_fetches_total, toast_misses_total FROM kafka.metrics WHERE pipeline = 'to_default')),
-	'3|0', '... also as metrics');
+	'4|0', '... also as metrics');
 fails_with(
 	$node,
 	q(SELECT kafka.alter_pipeline('to_never', '{"toast": "always"}')),
@@ -267,7 +267,8 @@ is(warnings_of('to_t'), '', '... and has settled the warning');
 # An earlier record has the value, but consumers don't keep it or can't find it.
 foreach my $case (
 	[ 'unkept', \%fetch, 'UPDATE unkept SET n = 1', 'ALTER TABLE unkept ALTER n TYPE bigint' ],
-	[ 'rekeyed', { %base, schemas => \1 }, 'ALTER TABLE rekeyed ALTER id TYPE bigint', 'UPDATE rekeyed SET n = 1' ])
+	[ 'rekeyed', { %base, schemas => \1, toast => 'placeholder' },
+		'ALTER TABLE rekeyed ALTER id TYPE bigint', 'UPDATE rekeyed SET n = 1' ])
 {
 	my ($table, $options, @statements) = @$case;
 	my $last_body = sub {

@@ -338,8 +338,9 @@ my %large = (
 );
 query($node, 'CREATE TABLE toasted (id int PRIMARY KEY, n int, ' . join(', ', map { "c$_ $toasted[$_]->[0]" } 0 .. $#toasted) . ')');
 query($node, "ALTER TABLE toasted ALTER c$_ SET STORAGE EXTERNAL") foreach 0 .. $#toasted;
-create_pipeline($node, 'toa_debezium', tables => ['toasted'], options => { scalars => 'debezium' });
-create_pipeline($node, 'toa_readable', tables => ['toasted']);
+create_pipeline($node, 'toa_debezium', tables => ['toasted'],
+	options => { scalars => 'debezium', toast => 'placeholder' });
+create_pipeline($node, 'toa_readable', tables => ['toasted'], options => { toast => 'placeholder' });
 query($node, 'INSERT INTO toasted VALUES (1, 1, ' . join(', ', map { $large{ $_->[0] } } @toasted) . ')');
 query($node, 'UPDATE toasted SET n = 2');
 query($node, 'ALTER TABLE toasted REPLICA IDENTITY FULL');

@@ -7,6 +7,9 @@ use Swaps qw(warnings_of kinds_of becomes operations_of tables_of);
 use Test::More;
 use TransactionalKafka;
 
+# This file is about the option of a table. records/whole_rows.pl has the children that are sent by default.
+use_options(children => \0);
+
 my $node = new_node('main');
 
 sub has_kind
@@ -20,6 +23,7 @@ sub check_table
 {
 	my ($arguments) = @_;
 
+	$arguments .= q(, options => '{"children": false}') if $arguments !~ /options =>/;
 	return query($node, "SELECT string_agg(found, '; ') FROM kafka.check('kafka', 'planned', $arguments) "
 		  . "WHERE item ~ '^table ' AND state <> 'ok'");
 }
@@ -43,7 +47,7 @@ like(check_table(q('{events}')), qr/the rows of public.early, which inherits fro
 is(check_table(q('{events, early, grandchild}')), '', '... unless they have topics of their own');
 like(warnings_of($node, <<'SQL'), qr/are not sent with it/, 'so does create_pipeline()');
 CALL kafka.create_pipeline('heirs', 'kafka', '{events}',
-	options => '{"tables": {"events": {"mask": {"email": {"replace": "x"}}}}}')
+	options => '{"children": false, "tables": {"events": {"mask": {"email": {"replace": "x"}}}}}')
 SQL
 is(kinds_of($node, 'heirs', 'events'), 'children_not_sent', '... and kafka.warnings');
 settle($node, 'heirs');
@@ -184,6 +188,10 @@ like(check_table(q('{metrics}')), qr/is a hypertable/, 'a hypertable is a warnin
 
 create_pipeline($node, 'converted', tables => ['converted']);
 like(warnings_of($node, 'INSERT INTO converted VALUES (1)'), qr/are not sent with it/, 'a first chunk is a warning too');
+query($node, q(SELECT kafka.alter_pipeline('converted', '{"children": null}'); INSERT INTO converted VALUES (2)));
+settle($node, 'converted');
+is(join(' ', sort { $a <=> $b } values_of('after.id', consume('converted.public.converted'))), '1 2',
+	'by default the old and new rows of a chunk are sent');
 query($node, q(CALL kafka.drop_pipeline('converted')));
 
 query($node, 'INSERT INTO metrics VALUES (1); CREATE PUBLICATION everything FOR ALL TABLES');

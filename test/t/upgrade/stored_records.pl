@@ -491,6 +491,9 @@ my $has_1_3 = $versions[-1] ge '1.3';
 my $has_1_6 = $versions[-1] ge '1.6';
 my $has_1_7 = $versions[-1] ge '1.7';
 
+# The records were made with the defaults of their time.
+my %former_defaults = $storing ? () : (toast => 'placeholder', generated_columns => \0, children => \0);
+
 create_tables_of_1_3() if $has_1_3;
 create_tables_of_1_6() if $has_1_6;
 create_tables_of_1_7() if $has_1_7;
@@ -501,7 +504,7 @@ foreach my $version (@versions)
 		my $pipeline = $pipelines{$version}{$name};
 
 		create_pipeline($node, "stored_$name", tables => $pipeline->{tables}, settle => 0,
-			options => { topic_partitions => 3, %{ $pipeline->{options} } });
+			options => { topic_partitions => 3, %former_defaults, %{ $pipeline->{options} } });
 	}
 }
 settle($node, "stored_$_") foreach @names;

@@ -1,0 +1,129 @@
+# With no option a relay's record has the whole row, as in records/whole_rows.pl. Generated columns need a source of
+# version 18, which TK_SOURCE_INSTALL can name.
+use strict;
+use warnings;
+
+use AutoRepair;
+use JSON::XS ();
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source        = new_source('source', "client_min_messages = error\n");
+my $relay         = new_relay('relay', "client_min_messages = error\n");
+my $has_generated = query($source, 'SHOW server_version_num') >= 180000;
+my $json          = JSON::XS->new->canonical;
+
+# The rows of a table that isn't stored may follow later.
+sub mirrors
+{
+	my ($table, $sql, $name) = @_;
+	my @rows = sort map { $json->encode($json->decode($_)) }
+	  split /\n/, query($source, "SELECT to_json(r) FROM ($sql) r");
+	my $found;
+
+	catch_up($relay);
+	settle($relay, 'whole_relayed');
+	wait_until { ($found = "@{ fold_topic(qq(whole_relayed.app.$table)) }") eq "@rows" }
+	sub { "\"$name\"; the topic has: " . substr $found, 0, 500 };
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return is($found, "@rows", $name);
+}
+
+sub identity_of { return query($source, "SELECT relreplident FROM pg_class WHERE oid = '$_[0]'::regclass"); }
+
+query($source, 'CREATE SCHEMA app');
+query($source, <<"SQL") foreach qw(stored unstored);
+CREATE TABLE app.${_}_docs (id int PRIMARY KEY, views int, body text);
+INSERT INTO app.${_}_docs SELECT 1, 0, string_agg(md5(i::text), '') FROM generate_series(1, 500) i;
+CREATE TABLE app.${_}_users (id int PRIMARY KEY, email text, folded text GENERATED ALWAYS AS (lower(email)) STORED,
+	twice int GENERATED ALWAYS AS (2 * id) STORED);
+INSERT INTO app.${_}_users VALUES (1, 'Secret');
+CREATE TABLE app.${_}_events (id int PRIMARY KEY, note text);
+CREATE TABLE app.${_}_matched (PRIMARY KEY (id)) INHERITS (app.${_}_events);
+CREATE TABLE ${_}_unmatched (PRIMARY KEY (id)) INHERITS (app.${_}_events);
+INSERT INTO app.${_}_events VALUES (1); INSERT INTO app.${_}_matched VALUES (2); INSERT INTO ${_}_unmatched VALUES (3);
+CREATE TABLE app.${_}_tags (name text NOT NULL UNIQUE, n int);
+INSERT INTO app.${_}_tags VALUES ('a', 0), ('b', 0);
+SQL
+query($source, 'CREATE TABLE app.clicks (url text); CREATE TABLE outside (name text NOT NULL UNIQUE)');
+create_relay($relay, 'whole', $source, q(include => 'app[.].*', exclude => '.*_private',
+	options => '{"store": ".*[.]stored_.*"}'));
+create_pipeline($relay, 'whole_relayed',
+	options => { include => '.*', column_rules => [ { pattern => '.*[.]email', mask => 'omit' } ] });
+
+foreach my $mode (qw(stored unstored))
+{
+	mirrors("${mode}_docs", "TABLE app.${mode}_docs", "$mode: the snapshot arrives");
+	query($source, <<"SQL");
+UPDATE app.${mode}_docs SET views = 1;
+INSERT INTO app.${mode}_users VALUES (2, 'Secret');
+CREATE TABLE app.${mode}_later (id int PRIMARY KEY, email text, folded text GENERATED ALWAYS AS (lower(email)) STORED);
+INSERT INTO app.${mode}_later VALUES (1, 'Secret');
+CREATE TABLE ${mode}_late (PRIMARY KEY (id)) INHERITS (app.${mode}_events);
+CREATE TABLE ${mode}_private (PRIMARY KEY (id)) INHERITS (app.${mode}_events);
+INSERT INTO ${mode}_late VALUES (4), (5); INSERT INTO ${mode}_private VALUES (6);
+UPDATE app.${mode}_events SET note = 'changed';
+DELETE FROM app.${mode}_events WHERE id = 5;
+UPDATE app.${mode}_tags SET n = 1; DELETE FROM app.${mode}_tags WHERE name = 'b';
+SQL
+	mirrors("${mode}_docs", "TABLE app.${mode}_docs", "$mode: an UPDATE keeps the TOASTed value");
+	mirrors("${mode}_users", 'SELECT id' . ', twice' x $has_generated . " FROM app.${mode}_users",
+		"$mode: a generated column is sent if the source publishes it, unless its input is hidden");
+	mirrors("${mode}_later", "SELECT id FROM app.${mode}_later", "$mode: the same holds for a new table");
+	mirrors("${mode}_events", "SELECT * FROM app.${mode}_events WHERE id NOT IN (2, 6)",
+		"$mode: a child goes to its parent's topic unless a pattern matches or excludes it");
+	mirrors("${mode}_matched", "TABLE app.${mode}_matched", "$mode: a child that matches has its own topic");
+	mirrors("${mode}_tags", "TABLE app.${mode}_tags", "$mode: a table with a unique index is sent by that key");
+
+	query($source, <<"SQL");
+ALTER TABLE app.${mode}_users ADD thrice int GENERATED ALWAYS AS (3 * id) STORED,
+	ADD upper text GENERATED ALWAYS AS (upper(email)) STORED;
+INSERT INTO app.${mode}_users VALUES (3, 'Secret');
+SQL
+	mirrors("${mode}_users", 'SELECT id' . ', twice, thrice' x $has_generated . " FROM app.${mode}_users",
+		"$mode: a new generated column reaches the existing rows");
+	my @records = map { consume("whole_relayed.app.${mode}_$_") } qw(users later);
+	is(scalar(grep { ($_->{payload} // '') =~ /secret/i } @records), 0,
+		"$mode: no record has ever shown the hidden value");
+}
+is(query($relay, q(SELECT count(*) FROM kafka.pipeline_tables WHERE "table"::text !~ '^app[.]')), 0,
+	"an unmatched child has no topic of its own, although the pipeline's pattern matches its copy");
+is(join(' ', map { identity_of($_) } qw(app.stored_tags app.clicks outside)), 'i d d',
+	'neither a table without an index nor one that no pattern matches is altered');
+
+query($source, 'ALTER TABLE stored_late ADD own int');
+becomes($relay, q(SELECT reason FROM kafka.warnings WHERE kind = 'children_not_sent'),
+	qr/column "own" of public.stored_late is not sent/, "a child's own column gives a warning");
+
+query($source, <<'SQL');
+BEGIN;
+CREATE TABLE app.codes (code int NOT NULL);
+INSERT INTO app.codes VALUES (1), (2);
+CREATE UNIQUE INDEX ON app.codes (code);
+COMMIT;
+DELETE FROM app.codes WHERE code = 2;
+SQL
+mirrors('codes', 'TABLE app.codes', 'a new table gets its index as its identity');
+query($source, 'ALTER TABLE app.codes ALTER code DROP NOT NULL');
+is(identity_of('app.codes'), 'd', 'a migration takes that index back, and the table does not get FULL');
+is(query($source, 'UPDATE app.codes SET code = 3 RETURNING code'), 3, 'the table stays writable');
+
+#
+# The options that turn all this off
+#
+query($relay, q(CALL kafka.alter_relay('whole',
+	options => '{"children": false, "generated_columns": false, "set_replica_identity": false}')));
+query($source, <<'SQL');
+CREATE TABLE unsent (PRIMARY KEY (id)) INHERITS (app.stored_events);
+CREATE TABLE app.unaltered (name text NOT NULL UNIQUE);
+INSERT INTO app.stored_users VALUES (4, 'Secret');
+SQL
+catch_up($relay);
+is(query($relay, q(SELECT to_regclass('unsent'))), '', 'with "children": false the relay copies no unmatched child');
+is(identity_of('app.unaltered'), 'd', 'with "set_replica_identity": false the relay alters no table');
+becomes($relay, q(SELECT columns FROM kafka.pipeline_tables WHERE "table" = 'app.stored_users'::regclass),
+	'{id,email}', 'with "generated_columns": false the relay copies no generated column');
+
+$_->stop foreach $relay, $source;
+done_testing();
