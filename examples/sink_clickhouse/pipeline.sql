@@ -5,6 +5,5 @@ CALL kafka.create_pipeline('shop', 'kafka', options => '{
     "topic_partitions": 3,
     "topic_config": {"cleanup.policy": "compact"},
     "tombstones": false,
-    "toast": "fetch",
     "metadata_headers": true
 }');

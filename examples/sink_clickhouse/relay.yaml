@@ -11,5 +11,4 @@ pipelines:
     topic_partitions: 3
     topic_config: {cleanup.policy: compact}
     tombstones: false
-    toast: fetch
     metadata_headers: true

@@ -5,7 +5,6 @@ CALL kafka.create_pipeline('shop', 'kafka', options => '{
     "topic_partitions": 3,
     "topic_config": {"cleanup.policy": "compact"},
     "envelope": "plain",
-    "toast": "fetch",
     "schemas": true,
     "scalars": "debezium",
     "intervals": "string"

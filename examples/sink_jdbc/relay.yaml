@@ -11,7 +11,6 @@ pipelines:
     topic_partitions: 3
     topic_config: {cleanup.policy: compact}
     envelope: plain
-    toast: fetch
     schemas: true
     scalars: debezium
     intervals: string

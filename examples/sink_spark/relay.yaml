@@ -10,4 +10,3 @@ pipelines:
     default_key: primary_key
     topic_partitions: 3
     topic_config: {cleanup.policy: compact}
-    toast: fetch
