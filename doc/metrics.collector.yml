@@ -202,7 +202,7 @@ metrics:
     query_ref: transactional_kafka
   - metric_name: transactional_kafka_warnings
     type: gauge
-    help: Rows in the view kafka.warnings, each a reason why a topic may differ from its table
+    help: Rows in the view kafka.warnings, without those that an automatic repair is settling
     key_labels:
       - datname
       - pipeline

@@ -87,7 +87,7 @@ transactional_kafka:
         description: How much of that transaction is in files; none without one
     - warnings:
         usage: GAUGE
-        description: Rows in the view kafka.warnings, each a reason why a topic may differ from its table
+        description: Rows in the view kafka.warnings, without those that an automatic repair is settling
     - toast_fetches_total:
         usage: COUNTER
         description: TOASTed values that UPDATEs have left alone, and that were read from their tables

@@ -64,3 +64,5 @@ WHERE traits IS NULL;
 -- Version 1.4 has noted a type that the relay can't have only in the text of the obstacle.
 UPDATE kafka.relay_table SET description = description || '{"lacks_type": true}'
 WHERE obstacle LIKE '%can''t have its type%' AND description #> '{missing_types, 0}' IS NULL;
+
+ALTER TABLE kafka.written_topic ADD producers bigint[], ADD producers_cluster text;

@@ -173,8 +173,10 @@ drop_copies(const char *condition, int nargs, const char *const *args)
 
 	for (int i = 0; i < tables.nrows; i++)
 	{
-		(void) tk_relay_query("SELECT kafka.relay_follow_drops(ARRAY[$1::oid], '{}')", TK_ARGS(tk_text_at(tables, i,
-																										  0)));
+		const char *copy = tk_text_at(tables, i, 0);
+
+		(void) tk_relay_query("SELECT kafka.relay_keep_keys($1::oid)", TK_ARGS(copy));
+		(void) tk_relay_query("SELECT kafka.relay_follow_drops(ARRAY[$1::oid], '{}')", TK_ARGS(copy));
 		tk_relay_commit();
 	}
 }

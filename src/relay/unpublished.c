@@ -3,6 +3,8 @@
  *	  Warns of the changes that the source may have made while a table was not in the right publication.
  *
  * A comparison can't tell: if the first of two UPDATEs was not published, the second one makes the copy equal again.
+ *
+ * A table that leaves the publications for good loses its copy, which pipelines must not take for a DROP at the source.
  */
 #include "postgres.h"
 
@@ -10,9 +12,11 @@
 
 #include "server/catalog/warnings.h"
 #include "server/table/relatives.h"
+#include "sql/auto_join/predecessors.h"
 #include "sql/tables/sent.h"
 
 PG_FUNCTION_INFO_V1(tk_relay_warn_unpublished);
+PG_FUNCTION_INFO_V1(tk_relay_keep_keys);
 
 /*
  * SQL: kafka.relay_warn_unpublished(copy regclass) returns void
@@ -38,5 +42,13 @@ tk_relay_warn_unpublished(PG_FUNCTION_ARGS)
 			tk_warn(table->d, &warning);
 	}
 	tk_end_section(&saved);
+	PG_RETURN_VOID();
+}
+
+/* SQL: kafka.relay_keep_keys(copy regclass) returns void */
+Datum
+tk_relay_keep_keys(PG_FUNCTION_ARGS)
+{
+	tk_keep_keys_of_survivor(PG_GETARG_OID(0));
 	PG_RETURN_VOID();
 }

@@ -22,6 +22,7 @@
 #include "protocol/pipeline.h"
 #include "server/catalog/catalog.h"
 #include "server/runtime/mending.h"
+#include "server/runtime/read_rate.h"
 #include "snapshot/chunk.h"
 #include "snapshot/positions.h"
 #include "snapshot/xids.h"
@@ -204,8 +205,8 @@ send_rows_of(TkChunk *chunk, Relation rel, void *arg)
 	return TK_CHUNK_OK;
 }
 
-TkMendProgress
-tk_send_mended_rows(long *timeout)
+static TkMendProgress
+send_next_chunk(long *timeout)
 {
 	const TkMendRow *first;
 	TkChunkResult result;
@@ -226,6 +227,18 @@ tk_send_mended_rows(long *timeout)
 		next_row++;
 	tk_store_noted_warnings();
 	return next_row < tk_mend_load->n ? TK_MEND_GOES_ON : TK_MEND_DONE;
+}
+
+/* An error ends the worker, so nothing else is ever read at the rate of repairs. */
+TkMendProgress
+tk_send_mended_rows(long *timeout)
+{
+	TkMendProgress progress;
+
+	tk_read_for_repair(tk_mend_load->is_automatic);
+	progress = send_next_chunk(timeout);
+	tk_read_for_repair(false);
+	return progress;
 }
 
 /* ----------------------------------------------------------------

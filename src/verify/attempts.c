@@ -16,7 +16,11 @@
 #include "utils/timestamp.h"
 
 #include "protocol/pipeline.h"
+#include "server/catalog/warnings.h"
 #include "server/failpoint.h"
+#include "server/runtime/healing.h"
+#include "server/runtime/verify_progress.h"
+#include "sql/warnings/repair_notice.h"
 #include "verify/attempts.h"
 
 /* The delay after the first failure.  Each further failure makes it four times as long. */
@@ -70,6 +74,7 @@ mark_warnings(const Attempt *attempt, const List *warnings, int failures, Timest
 	bool		all = true;
 	const ListCell *lc;
 
+	tk_recount_warnings_at_commit();
 	foreach(lc, warnings)
 		all &= tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("tried_with", Int64GetDatum(attempt->plan.signature)),
 												  TK_CELL("failures", Int32GetDatum(failures)), retry,
@@ -105,6 +110,7 @@ end_attempt(Attempt *attempt, int failures, TimestampTz retry_at, const char *ou
 static void
 postpone_attempt(Attempt *attempt)
 {
+	tk_count_repair_setback(tk_verified_entry);
 	end_attempt(attempt, attempt->plan.failures, find_retry_time(1), "the repair has given way to other work");
 }
 
@@ -126,7 +132,10 @@ tk_begin_attempt(const TkRepairPlan *plan)
 	if (!plan->compares)
 		(void) mark_warnings(attempt, plan->warnings, 0, DT_NOEND, plan->limit);
 	else if (mark_warnings(attempt, plan->warnings, failures, find_retry_time(failures), "a repair has begun"))
+	{
+		tk_log_repair(tk_pipeline->definition, plan);
 		return true;
+	}
 	else
 		postpone_attempt(attempt);
 	attempt->plan.relid = InvalidOid;
@@ -166,7 +175,8 @@ tk_finish_attempt(const TkComparison *c, const char *reason)
 	Attempt    *attempt = find_attempt(c->relid);
 	const int64 *keys = c->found.keys;
 	int			failures = attempt->plan.failures + 1;
-	int64		unmended = tk_count_lacking_rows(c) + (attempt->plan.deletes ? keys[TK_FOUND_STALE] : 0);
+	int64		undeleted = attempt->plan.deletes ? keys[TK_FOUND_STALE] - c->found.protected_keys : 0;
+	int64		unmended = tk_count_lacking_rows(c) + undeleted;
 	bool		futile = (c->no_verdict != NULL && !c->resent) || unmended > 0;
 
 	ereport(LOG,

@@ -20,6 +20,7 @@
 #include "server/failpoint.h"
 #include "server/oids.h"
 #include "server/runtime/clock.h"
+#include "server/runtime/read_rate.h"
 #include "server/runtime/repairer.h"
 #include "server/runtime/verify_progress.h"
 #include "server/table/leaves.h"
@@ -193,6 +194,7 @@ tk_make_due_repairs(TkVerifyRequest *request, const List *plans)
 {
 	bool		goes_on = true;
 
+	tk_read_for_repair(true);
 	for (int next = 0; goes_on && next < list_length(plans);)
 	{
 		List	   *relids = begin_repairs(request, plans, &next);

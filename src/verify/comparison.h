@@ -27,6 +27,7 @@
 #include "nodes/pg_list.h"
 #include "utils/hsearch.h"
 
+#include "server/catalog/repair_plan.h"
 #include "server/runtime/verification.h"
 #include "verify/items.h"
 
@@ -56,15 +57,6 @@ typedef enum TkFinding
 	TK_FINDINGS
 } TkFinding;
 
-/* Does a repair leave out the rows whose keys the topic lacks?  See spared_rows.c. */
-typedef enum TkSparing
-{
-	TK_SPARE_NONE,
-	TK_SPARE_IF_SAME_KEYS,		/* yes, unless the topic has stale keys */
-	TK_SPARE_ALL,
-	TK_SPARE_VALUES				/* yes, and also the rows of which the topic lacks only TOASTed values */
-} TkSparing;
-
 /* The mismatches of one round.  The next round compares all of these keys again. */
 typedef struct TkFindings
 {
@@ -72,8 +64,8 @@ typedef struct TkFindings
 	int64		cut;			/* different rows whose records have a cut value */
 	bool		has_lost_values;	/* a stale key ends with a placeholder, and the pipeline sends no deletes */
 	int64		not_ours;		/* stale keys that may be another table's or server's */
-	int64		earlier_keys;	/* stale keys that auto_repair must keep (earlier_keys.c) */
-	bool		protects_former;	/* auto_repair must also keep all former keys (tenants.c) */
+	int64		protected_keys; /* stale keys that auto_repair must keep (protected_keys.c) */
+	const char *protection;		/* why it keeps one of them (static) */
 	int64		former_keys;	/* stale former keys that the repair is to delete */
 	List	   *examples;		/* of JSON objects, as text in UTF-8 */
 	int64		suspect_rows;	/* supplied rows that don't match */
@@ -100,8 +92,6 @@ typedef struct TkTenants
 	uint64		former[32];		/* other tags under which the table has records; 0 means no tag */
 	int			nformer;
 	bool		has_doubt;		/* the table may have had further tags */
-	uint64	   *kept;			/* the tags whose keys auto_repair must not delete */
-	int			nkept;
 } TkTenants;
 
 typedef struct TkComparison
@@ -149,6 +139,7 @@ typedef struct TkComparison
 	bool		is_by_blocks;	/* the latest pass has read leaves without their indexes */
 	TkItemSort *suspect_rows;	/* in the order in which they were read */
 	int64		rows_of_pass;
+	int64		bytes_of_row;	/* on average in that pass */
 
 	/* The table's warnings before the first round, from tk_find_verifiable_warnings() */
 	uint64		warned_kinds;
@@ -190,10 +181,13 @@ typedef struct TkComparison
 	int64		misplaced;		/* rows that match, but have a record that their DELETE would miss */
 	TkFindings	found;
 
-	/* For earlier_keys.c */
+	/* For protected_keys.c */
 	bool		keeps_all_keys; /* the pipeline has committed no record in the topic */
 	TkOffsets	first_offsets;	/* the topic's end before the pipeline's first record */
-	uint64		takeover_lsn;	/* Debezium has sent the changes up to here; 0: no takeover */
+	struct TkWriters *writers;	/* see writers.c; NULL: no key is protected */
+	uint64		key_forms[8];	/* of the table's rows */
+	int			nkey_forms;
+	int			sampled_rows;
 
 	/* For kafka.repair() */
 	bool		sends_expired;

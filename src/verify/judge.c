@@ -33,13 +33,12 @@
 #include "server/catalog/warnings.h"
 #include "server/options/options.h"
 #include "server/pg_compat.h"
-#include "verify/earlier_keys.h"
 #include "verify/examples.h"
 #include "verify/excuses.h"
 #include "verify/judge.h"
+#include "verify/protected_keys.h"
 #include "verify/reading.h"
 #include "verify/rows.h"
-#include "verify/tenants.h"
 #include "verify/topic.h"
 
 /* Only a foreign producer can make more forms of one key.  A later comparison finds the rest once these are deleted. */
@@ -347,7 +346,7 @@ static void
 add_stale_records(TkComparison *c, const Key *key)
 {
 	bool		ours = true;
-	bool		earlier = false;
+	const char *protection = NULL;
 
 	for (int i = 0; i < key->nforms; i++)
 	{
@@ -355,12 +354,13 @@ add_stale_records(TkComparison *c, const Key *key)
 
 		ours &= (flags & TK_ITEM_FORMER_KEY) != 0 ||
 			(flags & (TK_ITEM_OTHER_SOURCE | TK_ITEM_OTHER_SHAPE | TK_ITEM_ANYBODYS)) == 0;
-		earlier |= tk_is_earlier_record(c, key->forms[i].item) ||
-			(c->found.protects_former && (flags & TK_ITEM_FORMER_KEY) != 0);
 	}
+	for (int i = 0; i < key->nforms && ours && protection == NULL; i++)
+		protection = tk_explain_protection(c, key->forms[i].item);
 	c->found.not_ours += !ours;
-	c->found.earlier_keys += ours && earlier;
-	for (int i = 0; i < key->nforms && ours && !earlier && c->stale_records != NULL; i++)
+	if (protection != NULL && c->found.protected_keys++ == 0)
+		c->found.protection = protection;
+	for (int i = 0; i < key->nforms && ours && protection == NULL && c->stale_records != NULL; i++)
 	{
 		c->found.former_keys += (key->forms[i].item->flags & TK_ITEM_FORMER_KEY) != 0;
 		tk_add_item(c->stale_records, key->forms[i].item);
@@ -464,6 +464,8 @@ judge_key(Judging *judging)
 
 	end_partition(c, key);
 	check_for_sharing(c, key);
+	if (row != NULL && c->round == 1)
+		tk_note_key_form(c, row);
 	if (row == NULL && c->chosen_leaves != NIL)
 		return;
 	record = row == NULL ? find_stale_form(key) :
@@ -574,7 +576,6 @@ tk_judge_keys(TkComparison *c)
 	judging->comparison = c;
 	judging->next_items = tk_begin_items(TK_SORT_KB(c));
 	begin_findings(c);
-	c->found.protects_former = tk_has_had_protected_tag(c);
 	while (item != NULL && c->no_verdict == NULL)
 	{
 		begin_key(key, item);

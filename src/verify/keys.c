@@ -168,9 +168,8 @@ hash_json_form(TkJsonScanner *json, bool may_have_schema)
 	return form;
 }
 
-/* Returns a hash that doesn't depend on the values in a key. */
-static uint64
-hash_form(TkBytes key)
+uint64
+tk_hash_key_form(TkBytes key)
 {
 	TkJsonScanner json = {.at = key.data,.end = key.data + key.len};
 	size_t		word = strlen(TK_STRUCT_WORD "{");
@@ -240,7 +239,7 @@ index_keys(KeySample *sample)
 		sample->misplaced += record->partition != tk_partition_of_key(record->key, record->key_len,
 																	  sample->tail.partitions);
 		enter_key(sample->by_bytes, hash_key(get_key(record)), record);
-		enter_key(sample->by_form, hash_form(get_key(record)), record);
+		enter_key(sample->by_form, tk_hash_key_form(get_key(record)), record);
 		if (!tk_digest_key(tk_reader, get_key(record), &digest))
 			continue;
 		enter_key(sample->by_digest, digest.hash[0], record);
@@ -293,7 +292,7 @@ look_for_key(KeySample *sample, TkBytes ours)
 		key = hash_search(sample->by_bytes, &hash, HASH_FIND, NULL);
 	if (sample->ours.data == NULL)
 		sample->ours = copy_bytes(ours);
-	sample->same_form = sample->same_form || has_key(sample->by_form, hash_form(ours));
+	sample->same_form = sample->same_form || has_key(sample->by_form, tk_hash_key_form(ours));
 	if (key == NULL || key->found)
 		return;
 	key->found = true;

@@ -17,6 +17,7 @@
 #include "sql/api/functions.h"
 #include "verify/group.h"
 #include "verify/mend.h"
+#include "verify/pace.h"
 #include "verify/reading.h"
 #include "verify/rounds.h"
 #include "verify/supplied_leaves.h"
@@ -41,6 +42,7 @@ hand_over_rows(TkComparison *c, XLogRecPtr *sent, TkMendTally *tally)
 		int			n = 0;
 		XLogRecPtr	position;
 
+		tk_check_for_dismissal(c);
 		if (tk_item_supply_key(item).len > 0)
 		{
 			item = tk_send_supplied_batch(c, item);
@@ -190,6 +192,7 @@ delete_keys(TkComparison *c)
 	batch->context = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka stale keys", ALLOCSET_DEFAULT_SIZES);
 	while (item != NULL && tk_can_go_on(c))
 	{
+		tk_check_for_dismissal(c);
 		item = fill_batch(c, batch, item);
 
 		/* Most of the reading is done before the hold, which delays the pipeline's transactions. */

@@ -95,12 +95,8 @@ explain_differences(const TkComparison *c)
 		return psprintf(INT64_FORMAT " of the stale keys are never deleted, because their records don't prove them to be this "
 						"table's keys; if they are, give the table a new topic",
 						c->found.not_ours);
-	if (c->found.earlier_keys > 0 && c->found.protects_former)
-		return "stale keys stay, because the topic may have their only copy: "
-			"they have an earlier value in the key_field, from before the table was replaced or has lost rows";
-	if (c->found.earlier_keys > 0)
-		return "stale keys stay, because the topic may have their only copy: "
-			"it had them before the pipeline's first record there, as after a restore or from another producer";
+	if (c->found.protected_keys > 0)
+		return c->found.protection;
 	if (keys[TK_FOUND_STALE] > 0 && (c->operations & TK_OP_DELETE) == 0)
 		return "the pipeline sends no deletes of the table, so stale keys stay";
 	if (keys[TK_FOUND_STALE] > 0 && c->request->repair && !c->request->delete_stale)

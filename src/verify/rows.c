@@ -27,6 +27,7 @@
 #include "server/pg_compat.h"
 #include "server/runtime/process.h"
 #include "server/runtime/verify_progress.h"
+#include "verify/pace.h"
 #include "verify/placement.h"
 #include "verify/reading.h"
 #include "verify/rows.h"
@@ -293,13 +294,17 @@ tk_read_compared_rows(TkComparison *c, Relation leaf)
 	RowScan		scan;
 	TupleTableSlot *slot;
 	TableScanDesc rows;
+	BlockNumber block = InvalidBlockNumber;
 
 	if (!begin_rows(&scan, c, leaf))
 		return;
 	slot = table_slot_create(leaf, NULL);
 	rows = tk_begin_table_scan(leaf, GetActiveSnapshot());
 	while (table_scan_getnextslot(rows, ForwardScanDirection, slot))
+	{
+		tk_pace_scan(c, leaf, ExecFetchSlotHeapTuple(slot, false, NULL), &block);
 		filter_row(&scan, slot, "");
+	}
 	table_endscan(rows);
 	end_rows(&scan, slot);
 }

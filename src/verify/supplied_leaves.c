@@ -13,9 +13,11 @@
 #include "utils/memutils.h"
 
 #include "server/relayed/source_scan.h"
+#include "server/runtime/read_rate.h"
 #include "server/runtime/verify_progress.h"
 #include "verify/edited.h"
 #include "verify/group.h"
+#include "verify/pace.h"
 #include "verify/rows.h"
 #include "verify/space.h"
 #include "verify/supplied_leaves.h"
@@ -111,12 +113,13 @@ check_scans(TkComparison *c)
 
 /* Returns a batch of one leaf's keys, from *item on, and moves *item past them. */
 static List *
-take_keys(TkItemSort *sort, const TkItem **item)
+take_keys(TkItemSort *sort, const TkItem **item, int64 most)
 {
 	Oid			leaf = (*item)->row.leaf;
 	List	   *keys = NIL;
 
-	for (Size bytes = 0; *item != NULL && (*item)->row.leaf == leaf && bytes < BATCH_BYTES;
+	for (Size bytes = 0; *item != NULL && (*item)->row.leaf == leaf && bytes < BATCH_BYTES &&
+		 list_length(keys) < most;
 		 *item = tk_next_sorted_item(sort))
 	{
 		TkBytes		key = tk_item_supply_key(*item);
@@ -143,7 +146,7 @@ read_suspects(TkComparison *c)
 	while (item != NULL && !c->outdated && c->no_verdict == NULL)
 	{
 		Reading		reading = {c, find_scan(c, item->row.leaf)};
-		List	   *keys = take_keys(c->suspect_rows, &item);
+		List	   *keys = take_keys(c->suspect_rows, &item, PG_INT64_MAX);
 
 		if (reading.scan->cursor == NULL)
 			tk_source_scanner->plan(reading.scan);
@@ -179,6 +182,7 @@ read_all_ranges(TkComparison *c)
 {
 	bool		avoids_indexes = c->found.needs_whole_pass && !c->is_by_blocks;
 	int64		rows = 0;
+	int64		bytes = tk_get_read_bytes();
 	ListCell   *lc;
 
 	c->is_by_blocks = false;
@@ -203,9 +207,13 @@ read_all_ranges(TkComparison *c)
 		Reading		reading = {c, lfirst(lc)};
 
 		while (may_go_on(c, reading.scan) && tk_source_scanner->read_range(reading.scan, take_rows, &reading))
+		{
 			tk_publish_progress();
+			tk_check_for_dismissal(c);
+		}
 	}
 	c->rows_of_pass = tk_progress.rows_read;
+	c->bytes_of_row = (tk_get_read_bytes() - bytes) / Max(c->rows_of_pass, 1);
 }
 
 void
@@ -262,8 +270,10 @@ const TkItem *
 tk_send_supplied_batch(TkComparison *c, const TkItem *item)
 {
 	const TkSourceScan *scan = find_scan(c, item->row.leaf);
-	List	   *keys = take_keys(c->lacking_rows, &item);
+	int64		rows_a_second = TK_REPAIR_READ_RATE / Max(c->bytes_of_row, 1) + 1;
+	List	   *keys = take_keys(c->lacking_rows, &item, tk_has_default_repair_rate() ? rows_a_second : PG_INT64_MAX);
 
+	tk_pace_supplied_rows(c, list_length(keys) * c->bytes_of_row);
 	tk_mend_supplied_rows(tk_verified_entry, scan->leaf, &scan->key, keys);
 	list_free_deep(keys);
 	if (item != NULL)

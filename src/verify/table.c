@@ -39,10 +39,10 @@
 #include "sql/warnings/review.h"
 #include "sql/warnings/topic_history.h"
 #include "verify/attempts.h"
-#include "verify/earlier_keys.h"
 #include "verify/excuses.h"
 #include "verify/give_way.h"
 #include "verify/group.h"
+#include "verify/protected_keys.h"
 #include "verify/reading.h"
 #include "verify/rows.h"
 #include "verify/silent.h"
@@ -392,17 +392,6 @@ tk_describe_compared_table(TkComparison *c)
 	end_step();
 }
 
-static void
-load_protections(TkComparison *c)
-{
-	tk_load_first_offsets(c);
-	if (c->tenants.known == NULL)
-		return;
-	SPI_connect();
-	tk_load_protected_tags(c);
-	SPI_finish();
-}
-
 /* Decides whether this round reads the table, which must have been described.  See rounds.c. */
 static bool
 choose_reading(TkComparison *c)
@@ -434,7 +423,7 @@ visit_stored_members(TkComparison *c, bool reads)
 	PushActiveSnapshot(GetTransactionSnapshot());
 	check_automatic_repair(c);
 	if (members != NIL && c->request->automatic && c->request->delete_stale)
-		load_protections(c);
+		tk_load_protections(c);
 	TK_FAILPOINT(VERIFY_TABLE_LOCKED);
 	foreach(lc, tk_set_supplied_apart(c, stored))
 	{

@@ -27,8 +27,8 @@
 #include "kafka/client/kafka_conf.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/gate.h"
-#include "server/catalog/kept_keys.h"
 #include "server/catalog/rows.h"
+#include "server/catalog/warning_kinds.h"
 #include "server/table/table_topic.h"
 #include "server/table/types.h"
 #include "sql/auto_join/vacated.h"
@@ -177,25 +177,6 @@ tk_describe_tenants(TkComparison *c, const TkKeyTag *own)
 	return apart ? NULL : "the topic is shared with a table whose keys lack the key_field, or have the same value";
 }
 
-void
-tk_load_protected_tags(TkComparison *c)
-{
-	const TkDefinition *d = tk_pipeline->definition;
-	List	   *tags = tk_list_written_tags(d, c->topic);
-	TkTenants  *tenants = &c->tenants;
-	ListCell   *lc;
-
-	tenants->kept = MemoryContextAlloc(TopTransactionContext, (list_length(tags) + 1) * sizeof(uint64));
-	tenants->nkept = 0;
-	foreach(lc, tags)
-	{
-		TkKeyTag	tag = {.value = lfirst(lc)};
-
-		if (tk_find_key_losses(d, c->relid, c->topic, tag.value) != 0)
-			tenants->kept[tenants->nkept++] = tag.value[0] != '\0' ? tk_digest_tag(tk_reader, &tag) : 0;
-	}
-}
-
 /*
  * The records
  */
@@ -228,17 +209,6 @@ has_had_tag(const TkTenants *tenants, uint64 tag)
 	for (int i = 0; i < tenants->nformer; i++)
 	{
 		if (tenants->former[i] == tag)
-			return true;
-	}
-	return false;
-}
-
-bool
-tk_has_had_protected_tag(const TkComparison *c)
-{
-	for (int i = 0; i < c->tenants.nkept && c->tenants.nformer > 0; i++)
-	{
-		if (has_had_tag(&c->tenants, c->tenants.kept[i]))
 			return true;
 	}
 	return false;

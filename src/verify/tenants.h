@@ -26,12 +26,4 @@ extern const char *tk_describe_tenants(TkComparison *c, const TkKeyTag *own);
  */
 extern bool tk_has_former_tag(TkComparison *c, uint64 tag, TkRecordKind *kind, const TkRowDigest *row, uint8 source);
 
-/*
- * auto_repair plans its deletes by the table's present tag, but a repair also deletes keys with the table's earlier
- * tags.  The first function loads the tags whose keys must stay (kept_keys.h), and needs SPI.  The second tells whether
- * one of the table's records so far had such a tag.
- */
-extern void tk_load_protected_tags(TkComparison *c);
-extern bool tk_has_had_protected_tag(const TkComparison *c);
-
 #endif							/* TK_TENANTS_H */

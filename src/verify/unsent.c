@@ -20,6 +20,7 @@
 #include "server/table/sending.h"
 #include "server/table/table_key.h"
 #include "sql/auto_join/wanted.h"
+#include "sql/tables/selection.h"
 #include "verify/unsent.h"
 
 #define KIND(name) TK_WARNING_BIT(TK_WARNING_##name)
@@ -45,13 +46,21 @@ should_be_sent(const TkDefinition *d, Oid relid)
 	return get_rel_relkind(relid) != '\0' && find_standing_warning(d, relid, KIND(NOT_SENT) | KIND(UNLOGGED)) != NULL;
 }
 
+/* A detached partition is meant to stay out, unless it has got a warning since, as for a new name. */
+static bool
+is_no_archive(const TkDefinition *d, Oid relid)
+{
+	return tk_find_reason_to_hold_back(d, relid) == NULL;
+}
+
 List *
 tk_list_unsent_tables(const List *published)
 {
 	const TkDefinition *d = tk_pipeline->definition;
 	List	   *warned = tk_filter_tables(d, tk_find_warned_tables(d, KIND(NOT_SENT) | KIND(UNLOGGED)), should_be_sent);
+	List	   *matching = tk_filter_tables(d, tk_tables_matching_patterns(d), is_no_archive);
 
-	return tk_oids_not_in_set(tk_make_oid_set(list_concat(warned, tk_tables_matching_patterns(d))), published);
+	return tk_oids_not_in_set(tk_make_oid_set(list_concat(warned, matching)), published);
 }
 
 static bool

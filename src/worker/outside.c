@@ -58,6 +58,7 @@
 #include "worker/lastcall.h"
 #include "worker/load.h"
 #include "worker/pending_repairs.h"
+#include "worker/producer_ids.h"
 #include "worker/relayed.h"
 #include "worker/restarts.h"
 #include "worker/schema_watch.h"
@@ -541,6 +542,8 @@ tk_catalog_prepare(const TkCheckpoint *checkpoint, const TkKafkaTransaction *tra
 {
 	tk_store_sent_events(checkpoint->id);
 	tk_store_wanted_rows();
+	if (transaction->described)
+		tk_store_producer_id(transaction->producer_id);
 	tk_write_begin();
 	tk_committable_prepare(pipeline_id(), retained(), checkpoint, transaction, tk_pipeline->remembered.timeline,
 						   triggered_at, committed_at);

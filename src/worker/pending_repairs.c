@@ -29,10 +29,10 @@
 #include "protocol/outside.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/members.h"
+#include "server/catalog/repair_plan.h"
 #include "server/catalog/rows.h"
 #include "server/runtime/table_changes.h"
 #include "server/runtime/wal_reader.h"
-#include "verify/repair_plan.h"
 #include "worker/pending_repairs.h"
 
 /*

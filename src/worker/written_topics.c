@@ -56,7 +56,7 @@ change_topics(TkStatement *statement, const char *const *topics, int n, int64_t 
 	tk_store_topic_ids();
 }
 
-/* The option auto_repair deletes no key whose last record is before these offsets (verify/earlier_keys.c). */
+/* The option auto_repair deletes no key whose last record is before these offsets (verify/protected_keys.c). */
 static void
 store_first_offsets(const char *topic)
 {

@@ -62,7 +62,7 @@ COMMENT ON COLUMN kafka.metrics.snapshot_copied_bytes IS 'How much was read of t
 COMMENT ON COLUMN kafka.metrics.snapshot_table_bytes IS 'Size of the table whose existing rows are being copied; none without a copy';
 COMMENT ON COLUMN kafka.metrics.verified_differences IS 'Missing, stale and different keys in the view kafka.verifications; none without a verdict';
 COMMENT ON COLUMN kafka.metrics.verification_age_seconds IS 'Age of the oldest verdict there; none without one';
-COMMENT ON COLUMN kafka.metrics.warnings IS 'Rows in the view kafka.warnings, each a reason why a topic may differ from its table';
+COMMENT ON COLUMN kafka.metrics.warnings IS 'Rows in the view kafka.warnings, without those that an automatic repair is settling';
 COMMENT ON COLUMN kafka.metrics.toast_fetches_total IS 'TOASTed values that UPDATEs have left alone, and that were read from their tables';
 COMMENT ON COLUMN kafka.metrics.toast_misses_total IS 'Such values that were wanted and could not be sent';
 COMMENT ON COLUMN kafka.metrics.repetitions_total IS 'Snapshots and transactions that may have sent rows again';

@@ -29,6 +29,7 @@ BEGIN
 	INTO old_defaults
 	FROM (VALUES
 		('auto_repair', CASE WHEN resyncs THEN '"rows"' ELSE '"off"' END, by_sql),
+		('auto_delete', '[]', NOT is_relay AND coalesce(given ->> 'auto_repair' = 'all', NOT by_sql)),
 		('follow', '"table"', by_sql),
 		('resend_history', 'true', by_sql),
 		('children', 'false', has_earlier),

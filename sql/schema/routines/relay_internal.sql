@@ -23,6 +23,10 @@ CREATE FUNCTION kafka.relay_warn_unpublished(copy regclass) RETURNS void
 AS 'MODULE_PATHNAME', 'tk_relay_warn_unpublished' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_warn_unpublished(regclass) IS 'internal: warns of changes that the stream may lack';
 
+CREATE FUNCTION kafka.relay_keep_keys(copy regclass) RETURNS void
+AS 'MODULE_PATHNAME', 'tk_relay_keep_keys' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.relay_keep_keys(regclass) IS 'internal: says that the source may keep the table of a copy';
+
 CREATE FUNCTION kafka.relay_list_needed_columns(copy regclass, by_filters boolean) RETURNS text[]
 AS 'MODULE_PATHNAME', 'tk_relay_list_needed_columns' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_list_needed_columns(regclass, boolean) IS

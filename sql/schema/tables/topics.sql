@@ -12,6 +12,8 @@ CREATE TABLE kafka.written_topic (
 	compacted boolean,				-- likewise; NULL = not known
 	cluster text NOT NULL DEFAULT '',		-- the id of the Kafka cluster in which "id" holds; empty = not known
 	first_offsets bigint[],				-- where each partition ended before this row; NULL = empty, or not known
+	producers bigint[],				-- in the progress topic's row: Kafka's ids of the pipeline's producers
+	producers_cluster text,				-- the cluster that has given them these ids
 	PRIMARY KEY (pipeline_id, topic)
 );
 CREATE INDEX ON kafka.written_topic (topic);
@@ -59,7 +61,7 @@ CREATE TABLE kafka.kept_keys (
 	topic text COLLATE "C" NOT NULL,
 	causes integer NOT NULL,			-- bits: 1 = a removed partition, 2 = a replaced table, 4 = another history,
 							-- 8 = "table" has left, with unsent changes up to lsn,
-							-- 16 = "table" was unlogged at lsn
+							-- 16 = "table" was unlogged at lsn, 32 = a new key, 64 = a dropped table
 	latest timestamptz NOT NULL,
 	tag text COLLATE "C" NOT NULL DEFAULT '',	-- the keys' value in a key_field; '' = all keys,
 							-- '*' = those of tables that come to the topic later

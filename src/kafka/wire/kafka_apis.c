@@ -21,6 +21,7 @@
 /* name, key; the lowest, highest and preferred version, and the first flexible one; the largest answer */
 const TkApi tk_api_produce = {"Produce", 0, 3, 11, 3, 9, LARGE};
 const TkApi tk_api_fetch = {"Fetch", 1, 4, 12, 4, 12, LARGE};
+const TkApi tk_api_fetch_batches = {"Fetch", 1, 4, 12, 11, 12, TK_BUFFER_MAX};
 const TkApi tk_api_list_offsets = {"ListOffsets", 2, 2, 9, 2, 6, TK_BUFFER_MAX};
 const TkApi tk_api_metadata = {"Metadata", 3, 4, 12, 4, 9, LARGE};
 const TkApi tk_api_metadata_epochs = {"Metadata", 3, 4, 12, 7, 9, TK_BUFFER_MAX};

@@ -30,6 +30,7 @@ typedef struct TkVersions
 
 extern const TkApi tk_api_produce;
 extern const TkApi tk_api_fetch;
+extern const TkApi tk_api_fetch_batches;	/* prefers a version that gets batches in zstd */
 extern const TkApi tk_api_list_offsets;
 extern const TkApi tk_api_find_coordinator;
 extern const TkApi tk_api_sasl_handshake;

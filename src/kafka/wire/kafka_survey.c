@@ -8,6 +8,7 @@
 
 #include <openssl/ssl.h>
 
+#include "kafka/wire/kafka_batches.h"
 #include "kafka/wire/kafka_metadata.h"
 #include "kafka/wire/kafka_survey.h"
 
@@ -293,47 +294,14 @@ tk_survey_writing(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *w
 
 /* No topic has such an offset, so no record is read. */
 static void
-write_fetched_partition(TkQuestion *q)
-{
-	tk_put_i32(&q->body, 0);	/* partition */
-	if (q->dialect.version >= 9)
-		tk_put_i32(&q->body, -1);	/* any leader epoch */
-	tk_put_i64(&q->body, INT64_MAX);
-	if (q->dialect.version >= 12)
-		tk_put_i32(&q->body, -1);	/* the epoch of the previous record */
-	if (q->dialect.version >= 5)
-		tk_put_i64(&q->body, -1);	/* a follower's log start offset */
-	tk_put_i32(&q->body, 1);	/* bytes at most */
-	tk_question_tags(q);
-}
-
-static void
 write_fetch(TkQuestion *q, const void *subject)
 {
 	const Topics *asked = subject;
 
-	tk_put_i32(&q->body, -1);	/* this is no replica */
-	tk_put_i32(&q->body, 0);	/* don't wait */
-	tk_put_i32(&q->body, 0);
-	tk_put_i32(&q->body, 1);	/* bytes at most */
-	tk_put_i8(&q->body, 0);
-	if (q->dialect.version >= 7)
-	{
-		tk_put_i32(&q->body, 0);	/* no session ... */
-		tk_put_i32(&q->body, -1);	/* ... and none is to be made */
-	}
-	tk_question_count(q, asked->n);
+	tk_write_fetch_head(q, asked->n, 1);
 	for (int i = 0; i < asked->n; i++)
-	{
-		tk_question_string(q, asked->topics[i].topic);
-		tk_question_count(q, 1);
-		write_fetched_partition(q);
-		tk_question_tags(q);
-	}
-	if (q->dialect.version >= 7)
-		tk_question_count(q, 0);	/* topics that leave the session */
-	if (q->dialect.version >= 11)
-		tk_question_string(q, "");	/* rack */
+		tk_write_fetched_partition(q, asked->topics[i].topic, 0, INT64_MAX, 1);
+	tk_write_fetch_tail(q);
 }
 
 static int
@@ -351,20 +319,7 @@ read_fetched(TkAnswer *answer, void *asked)
 		if (topic == NULL)
 			break;
 		topic->may_read = !is_denied(code);
-		(void) tk_get_i64(answer);	/* high watermark */
-		(void) tk_get_i64(answer);	/* last stable offset */
-		if (answer->dialect.version >= 5)
-			(void) tk_get_i64(answer);	/* log start offset */
-		for (int aborted = tk_get_nullable_count(answer, 16); aborted > 0 && !answer->bad; aborted--)
-		{
-			(void) tk_get_bytes(answer, 16);
-			tk_skip_tags(answer);
-		}
-		if (answer->dialect.version >= 11)
-			(void) tk_get_i32(answer);	/* preferred replica */
-		(void) tk_get_sized_bytes(answer, &len);	/* records */
-		tk_skip_tags(answer);
-		tk_skip_tags(answer);
+		(void) tk_read_fetched_partition(answer, &len);
 	}
 	return 0;
 }

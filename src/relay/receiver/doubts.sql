@@ -165,6 +165,40 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_are_both_empty(regclass, jsonb) IS
 'internal: whether a table has changed its publication while it and its copy were empty';
 
+-- Returns the note "keyless_since" for a copy's new description, if the loss of its key is the copy's only doubt.
+CREATE FUNCTION kafka.relay_note_keyless(known kafka.relay_table, received jsonb, why text,
+	kind kafka.relay_doubt_kind)
+RETURNS jsonb LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_strip_nulls(jsonb_build_object('keyless_since', CASE
+		WHEN NOT received ?& '{inserts_only, membership}' THEN NULL
+		WHEN why IS NULL THEN known.description -> 'keyless_since'
+		WHEN kind = 'only_inserts' AND known.doubt IS NULL AND known.description ? 'membership'
+			AND received -> 'file' = known.description -> 'file' AND received -> 'columns' = known.description -> 'columns'
+		THEN received -> 'moved' END))
+$$;
+COMMENT ON FUNCTION kafka.relay_note_keyless(kafka.relay_table, jsonb, text, kafka.relay_doubt_kind) IS
+'internal: since when the source publishes only the inserts into a table';
+
+-- Withdraws the doubt of a table that one transaction has left without a key, and given one again, with no UPDATE or
+-- DELETE in between.  No other transaction has seen that state.  Returns the copy's row as if the key had stayed.
+CREATE FUNCTION kafka.relay_forget_keyless(known kafka.relay_table, received jsonb) RETURNS kafka.relay_table
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF received -> 'moved' = known.description -> 'keyless_since' AND received #> '{moved, oid}' = received -> 'oid'
+		AND received ? 'membership' AND NOT received ? 'inserts_only' AND received -> 'file' = known.description -> 'file'
+	THEN
+		UPDATE kafka.relay_table SET doubt = NULL WHERE "table" = known."table" AND doubt_kind = 'only_inserts';
+		IF FOUND THEN
+			known.doubt := NULL;
+			known.description := known.description - 'inserts_only'
+				|| jsonb_build_object('membership', received -> 'membership');
+		END IF;
+	END IF;
+	RETURN known;
+END $$;
+COMMENT ON FUNCTION kafka.relay_forget_keyless(kafka.relay_table, jsonb) IS
+'internal: withdraws the doubt of a table whose key has returned at once';
+
 -- Has a table come into the right publication after the source may have changed its rows?  A table that gets its
 -- replica identity by a reported command had nothing but inserts to send before.
 CREATE FUNCTION kafka.relay_is_published_late(copy regclass, earlier jsonb, received jsonb, is_late boolean)

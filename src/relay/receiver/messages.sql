@@ -77,7 +77,11 @@ BEGIN
 		END IF;
 	END LOOP;
 	IF NOT message ? 'descriptions' THEN
-		PERFORM kafka.relay_follow_unwanted(message) WHERE message ? 'unwanted';
+		IF message ? 'unwanted' THEN
+			PERFORM kafka.relay_keep_keys("table") FROM kafka.relay_table
+			WHERE source_oid = ANY (ARRAY(SELECT jsonb_array_elements_text(message -> 'dropped_tables')::oid));
+			PERFORM kafka.relay_follow_unwanted(message);
+		END IF;
 		PERFORM kafka.relay_follow_drops(
 			ARRAY(SELECT "table" FROM kafka.relay_table
 				WHERE source_oid = ANY (ARRAY(

@@ -236,7 +236,7 @@ CREATE FUNCTION kafka.relay_store_description(known kafka.relay_table, received 
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	UPDATE kafka.relay_table t
-	SET description = received - '{attached_empty, missing_types, moved_empty, succeeds, written}'::text[]
+	SET description = received - '{attached_empty, missing_types, moved, moved_empty, succeeds, written}'::text[]
 			- '{altered_columns, published_before, repeatable, snapshot, unattached, xid}'::text[]
 			|| notes,
 		obstacle = reason, obstacle_hint = hint,
@@ -268,6 +268,7 @@ DECLARE
 	missing jsonb := kafka.relay_list_missing_types(received);
 	is_successor boolean := missing IS NOT NULL AND kafka.relay_takes_sent_name(received);
 	known kafka.relay_table;
+	judged kafka.relay_table;
 	is_new boolean;
 	notes jsonb;
 	masks jsonb;
@@ -294,17 +295,18 @@ BEGIN
 	PERFORM kafka.relay_subscribe(known."table", plan.applies) WHERE plan.applies IS NOT NULL;
 	PERFORM kafka.relay_warn_unpublished(known."table")
 	WHERE kafka.relay_is_published_late(known."table", known.description, received, is_late);
+	judged := kafka.relay_forget_keyless(known, received);
 	IF known.is_supplied THEN
-		d := kafka.relay_choose_supplied_doubt(known, received, is_late, is_new, plan.obstacle IS NOT NULL,
+		d := kafka.relay_choose_supplied_doubt(judged, received, is_late, is_new, plan.obstacle IS NOT NULL,
 			kafka.relay_are_both_empty(known."table", received));
 	ELSE
-		d := kafka.relay_choose_doubt(known.description, received, is_late, is_new, known.filled,
-			known.doubt IS NOT NULL, plan.obstacle IS NOT NULL, kafka.relay_are_both_empty(known."table", received));
+		d := kafka.relay_choose_doubt(judged.description, received, is_late, is_new, known.filled,
+			judged.doubt IS NOT NULL, plan.obstacle IS NOT NULL, kafka.relay_are_both_empty(known."table", received));
 	END IF;
 	PERFORM kafka.relay_doubt(ARRAY[known."table"], d.why, kafka.relay_difference(d.difference), kind => d.kind)
 	WHERE d.why IS NOT NULL;
 	notes := notes || kafka.relay_note_rewrite(known, received, is_late, d.why)
-		|| kafka.relay_note_old_toasted(known, received);
+		|| kafka.relay_note_old_toasted(known, received) || kafka.relay_note_keyless(known, received, d.why, d.kind);
 	PERFORM kafka.relay_store_description(known, received, notes, plan.obstacle, plan.hint);
 	PERFORM kafka.relay_follow_root(known, received) WHERE received ? 'bound' AND NOT is_new;
 	PERFORM kafka.relay_request_first_rows(known."table")

@@ -3,8 +3,8 @@
  *	  The table kafka.kept_keys, which has the events that may have taken rows from a table against its owner's will.
  *
  * A repair can't tell why a key is stale.  So each event that can leave stale keys is stored here, unless it is known
- * to lose no rows.  Warnings can't do that job, because users dismiss and ignore them, and because they end with their
- * table.  A row stays until a verification has found no stale key in the topic.
+ * to lose no rows and to keep their keys.  Warnings can't do that job, because users dismiss and ignore them, and
+ * because they end with their table.  A row stays until a verification has found no stale key in the topic.
  *
  * If tags tell apart the tables of a topic, a verification sees the keys of only one tag.  So each tag has rows of its
  * own, which count for whichever table has it.  Another row is for the tables that were absent when the pipeline lost
@@ -19,6 +19,7 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/pg_lsn.h"
+#include "utils/syscache.h"
 #include "utils/timestamp.h"
 
 #include "server/catalog/kept_keys.h"
@@ -29,9 +30,9 @@
 /* Like TK_WHOLE_TOPIC, no table has this in the column "tag", because tags are made like the names of topics. */
 #define ABSENT_TABLES "*"
 
-/* These remove rows on purpose or only change their keys.  For table_gone the next table of the topic is the event. */
+/* These remove rows on purpose.  For table_gone the next table of the topic is the event. */
 #define KINDS_WITHOUT_LOSS \
-	(TK_WARNING_BIT(TK_WARNING_TRUNCATED) | TK_WARNINGS_OF_NEW_KEYS | TK_WARNING_BIT(TK_WARNING_KEY_MISSING) | \
+	(TK_WARNING_BIT(TK_WARNING_TRUNCATED) | TK_WARNING_BIT(TK_WARNING_KEY_MISSING) | \
 	 TK_WARNING_BIT(TK_WARNING_KEY_SHARED) | TK_WARNING_BIT(TK_WARNING_TABLE_GONE))
 
 /* Some keys of a topic.  tag: NULL for all of them. */
@@ -128,6 +129,7 @@ tk_keep_keys_of_warning(const TkDefinition *d, const TkWarning *warning)
 		(TK_WARNING_BIT(warning->kind) & KINDS_WITHOUT_LOSS) != 0)
 		return;
 	tk_keep_keys(d, warning->table,
+				 (TK_WARNING_BIT(warning->kind) & TK_WARNINGS_OF_NEW_KEYS) != 0 ? TK_LOSS_KEY :
 				 warning->kind == TK_WARNING_PARTITION_REMOVED ? TK_LOSS_PARTITION :
 				 warning->kind == TK_WARNING_REPLACED ? TK_LOSS_TABLE :
 				 warning->kind == TK_WARNING_UNLOGGED ? TK_LOSS_UNLOGGED : TK_LOSS_HISTORY);
@@ -143,6 +145,21 @@ static bool
 is_of_other(const TkRow *row, Oid table)
 {
 	return DatumGetObjectId(tk_get_value(row, "table")) != table;
+}
+
+/* Returns what it means for the keys if this table takes the tags in these rows of kafka.written_tag. */
+static int
+judge_former_writers(const List *rows, Oid table)
+{
+	int			causes = 0;
+	const ListCell *lc;
+
+	foreach(lc, rows)
+	{
+		if (is_of_other(lfirst(lc), table))
+			causes |= SearchSysCacheExists1(RELOID, tk_get_value(lfirst(lc), "table")) ? TK_LOSS_TABLE : TK_LOSS_DROPPED;
+	}
+	return causes;
 }
 
 List *
@@ -210,29 +227,27 @@ tk_pass_on_kept_keys(const TkDefinition *d, Oid table, const char *old_topic)
 }
 
 /* If a row is locked, the tag stays the other table's, which only protects its keys for longer. */
-static bool
+static void
 give_tags(const List *rows, Oid table)
 {
-	bool		any = false;
 	const ListCell *lc;
 
 	foreach(lc, rows)
 	{
-		if (!is_of_other(lfirst(lc), table))
-			continue;
-		(void) tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("table", ObjectIdGetDatum(table))));
-		any = true;
+		if (is_of_other(lfirst(lc), table))
+			(void) tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("table", ObjectIdGetDatum(table))));
 	}
-	return any;
 }
 
 void
 tk_store_written_tag(const TkDefinition *d, const char *topic, const char *tag, Oid table)
 {
 	List	   *rows = find_rows("written_tag", SHARE(d, topic, tag));
+	int			causes = judge_former_writers(rows, table);
 
-	if (give_tags(rows, table))
-		store_event(SHARE(d, topic, tag), TK_LOSS_TABLE, table, GetXLogInsertRecPtr());
+	give_tags(rows, table);
+	if (causes != 0)
+		store_event(SHARE(d, topic, tag), causes, table, GetXLogInsertRecPtr());
 	else if (rows == NIL)
 		tk_insert_row("written_tag",
 					  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
@@ -245,32 +260,40 @@ tk_is_tag_written(const TkDefinition *d, const char *topic, const char *tag)
 	return find_rows("written_tag", SHARE(d, topic, tag)) != NIL;
 }
 
-List *
-tk_list_written_tags(const TkDefinition *d, const char *topic)
+/* A table that takes the name of a dropped one replaces it. */
+int
+tk_find_deletable_losses(const TkDefinition *d, const TkTableEntry *entry)
 {
-	List	   *tags = find_rows("written_tag", SHARE(d, topic, NULL));
-	ListCell   *lc;
+	int			allowed = tk_options_of(d)->auto_delete | (entry != NULL ? entry->auto_delete : 0);
 
-	foreach(lc, tags)
-		lfirst(lc) = tk_get_text(lfirst(lc), "tag");
-	return tags;
+	return (allowed & TK_LOSS_TABLE) != 0 ? allowed | TK_LOSS_DROPPED : allowed;
 }
 
 /* kafka.written_tag comes first, because the worker may turn what it says into an event at any time. */
 int
-tk_find_key_losses(const TkDefinition *d, Oid table, const char *topic, const char *tag)
+tk_find_key_losses(const TkDefinition *d, Oid table, const char *topic)
 {
 	const TkTableEntry *entry = tk_load_table_entry(d, table);
-	Share		share = tag != NULL ? SHARE(d, topic, tag) : find_share(d, table, topic);
-	int			causes = 0;
-	ListCell   *lc;
+	Share		share = find_share(d, table, topic);
+	int			causes = judge_former_writers(find_rows("written_tag", share), table);
 
-	foreach(lc, find_rows("written_tag", share))
-		causes |= is_of_other(lfirst(lc), table) ? TK_LOSS_TABLE : 0;
 	causes |= find_causes(share);
-	if (tag == NULL && share.tag != NULL)
+	if (share.tag != NULL)
 		causes |= find_causes(SHARE(d, topic, TK_WHOLE_TOPIC));
-	return causes & ~TK_LOSS_UNLOGGED & ~(entry != NULL ? entry->auto_delete : 0);
+	return causes & ~TK_LOSS_UNLOGGED & ~tk_find_deletable_losses(d, entry);
+}
+
+/* A topic that was empty at the pipeline's first record is not the original's. */
+bool
+tk_has_topic_of_original(const TkDefinition *d, Oid table)
+{
+	const TkRow *state = tk_find_row("pipeline_state", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id)));
+	List	   *written;
+
+	if (state == NULL || tk_is_null(state, "restored_at"))
+		return false;
+	written = find_rows("written_topic", SHARE(d, find_share(d, table, NULL).topic, NULL));
+	return written == NIL || !tk_is_null(linitial(written), "first_offsets");
 }
 
 List *
@@ -285,7 +308,7 @@ tk_forget_kept_keys(const TkDefinition *d, Oid table, const char *topic, const L
 	const ListCell *row;
 	const ListCell *lc;
 
-	(void) give_tags(find_rows("written_tag", find_share(d, table, topic)), table);
+	give_tags(find_rows("written_tag", find_share(d, table, topic)), table);
 	foreach(row, tk_find_kept_keys(d, table, topic))
 	{
 		foreach(lc, seen)

@@ -40,9 +40,14 @@ extern void tk_pass_on_kept_keys(const TkDefinition *d, Oid table, const char *o
 extern void tk_store_written_tag(const TkDefinition *d, const char *topic, const char *tag, Oid table);
 extern bool tk_is_tag_written(const TkDefinition *d, const char *topic, const char *tag);
 
-/* Returns the TkKeyLoss bits that forbid the table to delete the keys with a tag; NULL: its present keys. */
-extern int	tk_find_key_losses(const TkDefinition *d, Oid table, const char *topic, const char *tag);
-extern List *tk_list_written_tags(const TkDefinition *d, const char *topic);
+/* Returns the TkKeyLoss bits after which the option auto_delete allows deletes.  entry may be NULL. */
+extern int	tk_find_deletable_losses(const TkDefinition *d, const TkTableEntry *entry);
+
+/* Returns the TkKeyLoss bits that forbid the table to delete its keys in this topic. */
+extern int	tk_find_key_losses(const TkDefinition *d, Oid table, const char *topic);
+
+/* May the database from which this one was restored or cloned still send to the table's topic? */
+extern bool tk_has_topic_of_original(const TkDefinition *d, Oid table);
 
 /* Returns the rows of the table's events.  If its topic then has no stale key, they go, and its tag is its own. */
 extern List *tk_find_kept_keys(const TkDefinition *d, Oid table, const char *topic);

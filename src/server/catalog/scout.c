@@ -19,12 +19,15 @@
 #include "utils/timestamp.h"
 
 #include "server/catalog/members.h"
+#include "server/catalog/repair_plan.h"
 #include "server/catalog/scout.h"
 #include "server/catalog/warning_messages.h"
+#include "server/catalog/warnings.h"
 #include "server/locks.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
 #include "server/runtime/entries.h"
+#include "server/runtime/healing.h"
 #include "server/runtime/process.h"
 #include "server/runtime/slot.h"
 #include "server/table/sending.h"
@@ -49,16 +52,37 @@ tk_describe_for_registry(const TkDefinition *d, TkPublication *p)
 	p->state = TK_STATE_STOPPED;
 }
 
-/* Returns the number of the pipeline's rows in the view kafka.warnings. */
-static uint32
+/* Counts the pipeline's rows in the view kafka.warnings. */
+static TkWarningCounts
 count_warnings(const TkDefinition *d)
 {
 	static TkStatement find = {
-		"SELECT DISTINCT \"table\", kind FROM kafka.warning WHERE pipeline_id = $1 AND NOT dismissed", 1, {INT4OID}, NULL
+		"SELECT \"table\", kind, pg_catalog.min(since) AS since FROM kafka.warning "
+		"WHERE pipeline_id = $1 AND NOT dismissed GROUP BY 1, 2 ORDER BY 1", 1, {INT4OID}, NULL
 	};
 	Datum		value = Int32GetDatum(d->pipeline_id);
+	TkWarningCounts counts = {.all = (uint32) tk_execute(&find, &value, NULL, false),.healing_since = DT_NOEND};
+	SPITupleTable *rows = SPI_tuptable;
+	Oid			planned = InvalidOid;
+	uint64		healing = 0;
 
-	return (uint32) tk_execute(&find, &value, NULL, false);
+	for (uint32 i = 0; i < counts.all; i++)
+	{
+		const TkRow *row = tk_make_row(rows->vals[i], rows->tupdesc);
+		Oid			table = DatumGetObjectId(tk_get_value(row, "table"));
+		uint64		kind = TK_WARNING_BIT(tk_find_warning_kind(tk_get_text(row, "kind")));
+
+		if ((kind & tk_verifiable_kinds()) == 0)
+			continue;
+		if (table != planned)
+			healing = tk_find_healing_kinds(d, table);
+		planned = table;
+		if ((kind & healing) == 0)
+			continue;
+		counts.healing++;
+		counts.healing_since = Min(counts.healing_since, DatumGetTimestampTz(tk_get_value(row, "since")));
+	}
+	return counts;
 }
 
 /* A dismissal accepts that some changes are missing, but a table with a hidden key sends none at all. */
@@ -127,6 +151,7 @@ publish_verifications(const TkDefinition *d, TkPipelineEntry *entry)
 static void
 publish_definition(const TkDefinition *d)
 {
+	static const TkWarningCounts none = {0};
 	TkPublication p;
 	TkPipelineEntry *entry;
 	TkState		state;
@@ -166,7 +191,7 @@ publish_definition(const TkDefinition *d)
 	if (entry == NULL)
 		tk_report_registry_full(RecoveryInProgress() ? DEBUG1 : LOG, d->name);
 	else
-		pg_atomic_write_u32(&entry->warnings, state.exists ? count_warnings(d) : 0);
+		tk_publish_warnings(entry, state.exists ? count_warnings(d) : none);
 	if (entry == NULL || !state.exists)
 		return;
 	publish_left_out(d, entry);

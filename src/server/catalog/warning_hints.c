@@ -173,6 +173,13 @@ propose_move(const TkDefinition *d, const TkWarning *warning)
 		psprintf("JSON has a form for such values. Move all tables and their consumers to new topics: %s.", move) : NULL;
 }
 
+const char *
+tk_propose_leaving_original(const TkDefinition *d, Oid table)
+{
+	return psprintf("The database from which this one was restored may still need the topic's keys. "
+					"So move the table and its consumers to a new topic: %s.", tk_propose_new_topic(d, table));
+}
+
 /* Returns the step that stores the table, or NULL if no relay needs it. */
 static const char *
 propose_storing(const TkDefinition *d, Oid table)
@@ -221,6 +228,13 @@ tk_choose_remedy(const TkDefinition *d, const TkWarning *warning)
 		hint, "move", warning->traits
 	};
 	subject = describe_subject(d, warning);
+	if (remedy == TK_REMEDY_DELETE_STALE && subject.is_comparable && tk_has_topic_of_original(d, warning->table))
+	{
+		advice.remedy = "move";
+		advice.hint = psprintf("%s%s", warning->hint != NULL ? psprintf("%s ", warning->hint) : "",
+							   tk_propose_leaving_original(d, warning->table));
+		return advice;
+	}
 	hint = propose_remedy(&subject, &advice);
 	storing = strcmp(advice.remedy, "dismiss") != 0 && (warning->traits & TK_TRAIT_KEYLESS_HINT) == 0 ?
 		propose_storing(d, warning->table) : NULL;

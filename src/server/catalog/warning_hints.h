@@ -52,4 +52,7 @@ extern const char *tk_propose_dismissal(const TkDefinition *d, TkWarningKind kin
 /* Does the warning say that events of an outbox are missing?  Its kind has another remedy then. */
 extern bool tk_lacks_events(const TkDefinition *d, TkWarningKind kind, Oid table);
 
+/* Returns the hint for stale keys if tk_has_topic_of_original(), which must not propose to delete them. */
+extern const char *tk_propose_leaving_original(const TkDefinition *d, Oid table);
+
 #endif							/* TK_WARNING_HINTS_H */

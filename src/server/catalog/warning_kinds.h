@@ -135,7 +135,7 @@ typedef struct TkWarning
 	int			traits;			/* of TkWarningTrait */
 	bool		needs_new_topic;	/* the hint proposes that instead of the kind's remedy */
 	bool		has_whole_hint; /* "hint" is the remedy, and that of the kind would fail */
-	bool		loses_no_rows;	/* despite its kind, the stale keys are of rows that were deleted on purpose */
+	bool		loses_no_rows;	/* despite its kind, it needs no row in kafka.kept_keys, or the caller stores one */
 	bool		is_ignored;		/* by the table's options, so it is stored as dismissed */
 	List	   *parts;			/* a TkWarning with the texts of each member; NIL: all have those above */
 } TkWarning;

@@ -151,13 +151,18 @@ send_first_kind(const List *messages)
 	return others;
 }
 
-void
+List *
 tk_send_warning_messages(void)
 {
-	List	   *messages = tk_take_payloads(TK_NOTE_WARNING);
+	List	   *notes = tk_take_notes(TK_NOTE_WARNING);
+	List	   *messages = NIL;
+	ListCell   *lc;
 
-	if (messages == NIL || !OidIsValid(tk_catalog_oid()))
-		return;
+	if (notes == NIL || !OidIsValid(tk_catalog_oid()))
+		return NIL;
+	foreach(lc, notes)
+		messages = lappend(messages, ((const TkNote *) lfirst(lc))->payload);
 	while (messages != NIL)
 		messages = send_first_kind(messages);
+	return notes;
 }

@@ -15,8 +15,8 @@
 extern void tk_queue_warning_message(const TkDefinition *d, TkWarningKind kind, Oid table, const char *reason,
 									 const char *hint, bool own_remedy);
 
-/* To be called before the commit or PREPARE.  Gives one WARNING for each pipeline and kind. */
-extern void tk_send_warning_messages(void);
+/* To be called before the commit or PREPARE.  Gives one WARNING for each pipeline and kind, and returns its notes. */
+extern List *tk_send_warning_messages(void);
 
 /* Returns the rows of kafka.warning, as TkRow, that make up one row of the view. */
 extern List *tk_find_warnings(int32 pipeline_id, Oid table, TkWarningKind kind);

@@ -439,7 +439,8 @@ read_flags(const OptionSpec *spec, const JsonbValue *value, int *bits)
 			return false;
 		*bits |= word->value;
 	}
-	return texts != NIL;
+	return texts != NIL || (spec->may_be_empty && value->type == jbvBinary &&
+							JsonContainerIsArray(value->val.binary.data) && JsonContainerSize(value->val.binary.data) == 0);
 }
 
 static void

@@ -61,6 +61,7 @@ typedef struct OptionSpec
 	int64		min;			/* of a number */
 	int64		max;			/* of a number, or of the length of a prefix or of additions */
 	const char *expected;		/* of flags, lists and objects: what the value must be, for messages */
+	bool		may_be_empty;	/* of flags: [] is a value */
 	size_t		second_offset;
 	const struct OptionSpec *members;	/* of the kinds of objects and rules, and of OPTION_OUTBOX */
 } OptionSpec;

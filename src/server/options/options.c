@@ -29,6 +29,9 @@ const char *const tk_operation_names[TK_OPERATIONS] = {"insert", "update", "dele
 #define AT_MOST(length) .max = (length)
 #define EXPECTED(text) .expected = (text)
 
+#define LOSSES \
+	{{"dropped", TK_LOSS_DROPPED}, {"partition_removed", TK_LOSS_PARTITION}, {"replaced", TK_LOSS_TABLE}}, \
+	EXPECTED("a list of dropped, partition_removed and replaced")
 #define OPERATIONS \
 	{{"insert", TK_OP_INSERT}, {"update", TK_OP_UPDATE}, {"delete", TK_OP_DELETE}, {"truncate", TK_OP_TRUNCATE}}, \
 	EXPECTED("a list of insert, update, delete and truncate")
@@ -141,6 +144,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"resend_shared_keys", OPTION_BOOL, PIPELINE(resend_shared_keys), true},
 	{"auto_repair", OPTION_WORD, PIPELINE(auto_repair), TK_AUTO_REPAIR_ALL,
 	{{"off", TK_AUTO_REPAIR_OFF}, {"rows", TK_AUTO_REPAIR_ROWS}, {"all", TK_AUTO_REPAIR_ALL}}},
+	{"auto_delete", OPTION_FLAGS, PIPELINE(auto_delete), TK_LOSS_DROPPED, LOSSES,.may_be_empty = true},
 	{"follow", OPTION_WORD, PIPELINE(follow_name), true, {{"table", false}, {"name", true}}},
 	{"set_replica_identity", OPTION_BOOL, PIPELINE(set_replica_identity), true},
 	{"include", OPTION_PATTERNS, PIPELINE(include), PATTERNS},
@@ -203,9 +207,7 @@ static const OptionSpec table_specs[] = {
 	{"rename", OPTION_RENAMES, TABLE(renames)},
 	{"children", OPTION_BOOL, TABLE(children), false},
 	{"ignore_warnings", OPTION_WARNINGS, TABLE(ignored_warnings)},
-	{"auto_delete", OPTION_FLAGS, TABLE(auto_delete), 0,
-		{{"partition_removed", TK_LOSS_PARTITION}, {"replaced", TK_LOSS_TABLE}},
-	EXPECTED("a list of partition_removed and replaced")},
+	{"auto_delete", OPTION_FLAGS, TABLE(auto_delete), 0, LOSSES},
 	{0}
 };
 

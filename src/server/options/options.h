@@ -61,11 +61,13 @@ typedef enum TkAutoRepair
 /* Why a topic may have the only copy of a key.  kafka.kept_keys stores these bits. */
 typedef enum TkKeyLoss
 {
-	TK_LOSS_PARTITION = 1,		/* a partition or child was dropped or detached */
+	TK_LOSS_PARTITION = 1,		/* a partition or child was dropped, detached or truncated */
 	TK_LOSS_TABLE = 2,			/* the table has replaced another one, or has returned to its topic */
 	TK_LOSS_HISTORY = 4,		/* a restore, a failover, skipped transactions, or another writer before us */
 	TK_LOSS_DEPARTURE = 8,		/* a table has left; it counts as TK_LOSS_TABLE until the next one is judged */
-	TK_LOSS_UNLOGGED = 16		/* it counts as TK_LOSS_TABLE once the server has restarted */
+	TK_LOSS_UNLOGGED = 16,		/* it counts as TK_LOSS_TABLE once the server has restarted */
+	TK_LOSS_KEY = 32,			/* rows have got other keys or Kafka partitions */
+	TK_LOSS_DROPPED = 64		/* the table has taken the name of a dropped one */
 } TkKeyLoss;
 
 /* How the subject is named under which a schema is registered */
@@ -131,6 +133,7 @@ typedef struct TkPipelineOptions
 	bool		snapshot;		/* existing rows are copied */
 	bool		snapshot_metadata;	/* a record tells of each snapshot's end */
 	int			watermark_interval; /* ms; 0: no watermarks */
+	int			auto_delete;	/* as in TkTableOptions, for all tables */
 	bool		resend_history; /* a migration may send rows whose keys the topic lacks */
 	bool		resend_shared_keys; /* after a delete, another row with the same key that isn't unique is sent */
 	bool		skip_unchanged; /* an UPDATE that changes no sent column has no record */

@@ -17,6 +17,7 @@
 #include "server/failpoint.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/mending.h"
+#include "server/runtime/read_rate.h"
 
 /* The sender wakes the worker so often, because a wait for Kafka may have reset its latch. */
 #define WAKE_MS 100
@@ -26,6 +27,7 @@ typedef struct MendHeader
 {
 	uint64		id;				/* of the request; the handle of a destroyed segment may be used again */
 	uint64		call;
+	bool		is_automatic;
 	int			n;
 	Oid			table;
 	char		topic[TK_TOPIC_MAX + 1];
@@ -198,7 +200,7 @@ static dsm_segment *
 create_segment(uint64 id, int n, Size size)
 {
 	dsm_segment *segment = dsm_create(add_size(MAXALIGN(sizeof(MendHeader)), size), 0);
-	MendHeader	header = {.id = id,.call = sender.call,.n = n};
+	MendHeader	header = {.id = id,.call = sender.call,.is_automatic = tk_reads_for_repair(),.n = n};
 
 	Assert(n >= 0 && n <= Max(TK_MEND_BATCH, TK_MEND_ROWS_BATCH));
 	memcpy(dsm_segment_address(segment), &header, sizeof(header));
@@ -343,6 +345,7 @@ attach_load(dsm_handle handle)
 	if (dsm_segment_map_length(attached) < sizeof(MendHeader) || header->id != taken.id)
 		return;
 	load.call = header->call;
+	load.is_automatic = header->is_automatic;
 	load.n = header->n;
 	if (taken.kind == TK_MEND_KEYS)
 		load_keys(header);

@@ -93,6 +93,7 @@ tk_is_mended(const TkChangeId *id)
 typedef struct TkMendLoad
 {
 	uint64		call;			/* the same for all requests of one repair */
+	bool		is_automatic;
 	int			n;
 	const TkMendRow *rows;
 	const TkMendKey *keys;

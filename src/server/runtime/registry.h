@@ -213,6 +213,10 @@ typedef struct TkPipelineEntry
 									 * time */
 	int64		schemas_audited_us; /* when the worker's latest finished audit began */
 	int64		differences;	/* in kafka.verifications, as the latest scout has counted them */
+	pg_atomic_uint32 healing_warnings;	/* those of them that a repair is to settle; see healing.c */
+	pg_atomic_uint64 healing_since; /* when the oldest of these has arisen */
+	pg_atomic_uint64 repair_progressed_at;
+	pg_atomic_uint32 repair_setbacks;
 	TimestampTz verified_at;	/* begin of the oldest verification there; 0 = there is none */
 
 	/* The option auto_repair; see repairer.c */

@@ -12,6 +12,7 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "server/runtime/healing.h"
 #include "server/runtime/process.h"
 #include "server/runtime/verify_progress.h"
 
@@ -109,7 +110,11 @@ tk_publish_progress(void)
 		return;
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	if (tk_verified_entry->verifying.verifier == MyProcPid)
+	{
+		if (tk_progress.automatic && tk_progress.records_read > tk_verified_entry->verifying.records_read)
+			tk_note_repair_progress(tk_verified_entry);
 		tk_verified_entry->verifying = tk_progress;
+	}
 	LWLockRelease(tk_shared->lock);
 }
 

@@ -22,6 +22,7 @@
 #include "server/catalog/warnings.h"
 #include "server/pg_compat.h"
 #include "server/runtime/entries.h"
+#include "server/runtime/healing.h"
 #include "server/runtime/holdups.h"
 #include "server/runtime/permit.h"
 #include "server/runtime/repairer.h"
@@ -519,7 +520,7 @@ add_decoding(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *
 	put_bigint(&row, stats->counted.toast_fetches);
 	put_bigint(&row, stats->counted.toast_misses);
 	put_bigint(&row, stats->counted.repetitions);
-	put_bigint(&row, pg_atomic_read_u32(&unconstify(TkPipelineEntry *, entry)->warnings));
+	put_bigint(&row, tk_count_open_warnings(unconstify(TkPipelineEntry *, entry)));
 	end_row(&row, set);
 }
 

@@ -18,6 +18,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "server/catalog/kept_keys.h"
 #include "server/catalog/warning_hints.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
@@ -128,6 +129,25 @@ get_number(int column)
 	return DatumGetInt64(tk_result_value(0, column));
 }
 
+/* Returns the first table with stale keys that the original of a restored pipeline may need, or InvalidOid. */
+static Oid
+find_table_of_original(const TkVerifyRequest *request)
+{
+	const TkDefinition *d = tk_definition_by_id(request->pipeline_id);
+	ListCell   *lc;
+
+	foreach(lc, tk_find_rows("verification", TK_CELLS(TK_OF_PIPELINE(request->pipeline_id))))
+	{
+		Oid			table = DatumGetObjectId(tk_get_value(lfirst(lc), "table"));
+
+		if (d != NULL && (!OidIsValid(request->table) || table == request->table) &&
+			DatumGetInt64(tk_get_value(lfirst(lc), "stale")) > 0 && tk_publishes_table(d, table) &&
+			tk_has_topic_of_original(d, table))
+			return table;
+	}
+	return InvalidOid;
+}
+
 /* Returns the call that mends what was found, or NULL. */
 static char *
 propose_repair(const char *pipeline, const TkVerifyRequest *request, int64 lacking, int64 stale, int64 expired)
@@ -225,16 +245,20 @@ report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz
 	char	   *details;
 	const char *proposal;
 	const char *next_step;
+	const char *move = NULL;
+	Oid			of_original;
 
 	tk_begin_privileged(&saved);
 	next_step = find_next_step(request);
+	if (OidIsValid(of_original = find_table_of_original(request)))
+		move = tk_propose_leaving_original(tk_definition_by_id(request->pipeline_id), of_original);
 	(void) tk_execute(&summary, values, NULL, false);
 	tk_end_privileged(&saved);
 	if (request->repair && OidIsValid(request->table) && get_text(8) != NULL)
 		refuse_repair(request, pipeline, get_text(8));
 	tables = get_number(1);
 	details = get_text(9);
-	proposal = propose_repair(pipeline, request, get_number(4), get_number(5), get_number(10));
+	proposal = move != NULL ? move : propose_repair(pipeline, request, get_number(4), get_number(5), get_number(10));
 	proposal = proposal != NULL ? proposal : next_step;
 	ereport(tables == get_number(2) ? NOTICE : WARNING,
 			(errmsg("pipeline \"%s\": " INT64_FORMAT " of " INT64_FORMAT " tables equal their topics; matching rows: " INT64_FORMAT "%s",

@@ -42,6 +42,7 @@
 #include "sql/auto_join/inherited.h"
 #include "sql/auto_join/matching.h"
 #include "sql/auto_join/own_identity.h"
+#include "sql/auto_join/predecessors.h"
 #include "sql/auto_join/swaps.h"
 #include "sql/auto_join/touched.h"
 #include "sql/auto_join/vacated.h"
@@ -334,11 +335,13 @@ may_have_late_writers(Oid predecessor, Oid successor)
  * keys.  A table with partitions or children may have lost one while it had another name.
  */
 static void
-keep_earlier_keys(const TkDefinition *d, Oid relid, const TkVacated *vacated)
+keep_earlier_keys(const TkDefinition *d, Oid relid, const TkVacated *vacated, bool lost)
 {
 	bool		has_members = tk_may_have_had_members(relid, vacated->options);
 
-	if (vacated->relid != relid || has_members)
+	if (OidIsValid(vacated->relid) && vacated->relid != relid && !lost)
+		tk_note_predecessor(d, relid, vacated->relid);
+	else if (vacated->relid != relid || has_members)
 		tk_keep_keys(d, relid, TK_LOSS_TABLE);
 	if (has_members && (vacated->relid == relid || !OidIsValid(vacated->relid)))
 		tk_keep_keys(d, relid, TK_LOSS_PARTITION);
@@ -357,7 +360,7 @@ warn_of_replacement(const TkDefinition *d, Oid relid, const TkVacated *vacated, 
 	(may_have_late_writers(vacated->relid, relid) && !tk_is_locked_here(vacated->relid, AccessExclusiveLock) &&
 	 (d->publication != NULL || tk_sends_any_rows(d, vacated->relid)));
 	bool		keys = had_rows && sends_deletes(d, vacated->options);
-	TkWarning	warning = {.kind = TK_WARNING_REPLACED,.table = relid,.loses_no_rows = vacated->relid == relid};
+	TkWarning	warning = {.kind = TK_WARNING_REPLACED,.table = relid,.loses_no_rows = true};
 
 	tk_withdraw_left_topic(d, vacated->relid, tk_topic_of_table(d, relid, tk_load_table_entry(d, relid)));
 
@@ -374,7 +377,7 @@ warn_of_replacement(const TkDefinition *d, Oid relid, const TkVacated *vacated, 
 
 	/* Protect the keys even if no deletes are sent and so no warning is given: that option may change. */
 	if (had_rows || lost)
-		keep_earlier_keys(d, relid, vacated);
+		keep_earlier_keys(d, relid, vacated, lost);
 	if (!keys && !lost)
 		return;
 	warning.reason = psprintf("table %s %s%s%s", tk_qualified_name(relid),

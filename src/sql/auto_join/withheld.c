@@ -276,7 +276,7 @@ may_have_lost_changes(const TkSentTable *table, Oid leaf)
 static void
 warn_of_returned(const TkSentTable *table, const List *leaves)
 {
-	TkWarning	warning = {.kind = TK_WARNING_REDEFINED,.table = table->relid};
+	TkWarning	warning = {.kind = TK_WARNING_REDEFINED,.table = table->relid,.loses_no_rows = true};
 	const ListCell *lc;
 
 	warning.reason = psprintf("updates and deletes of table %s are sent again, but its topic lacks those from the time "

@@ -22,6 +22,8 @@
 #include "sql/ddl/changed_keys.h"
 #include "sql/ddl/shapes.h"
 
+#define KEYLESS (TK_DIFF_KEY_COLUMNS | TK_DIFF_KEYLESS)
+
 /* A table with rows whose key this transaction has dropped */
 typedef struct LostKey
 {
@@ -41,7 +43,7 @@ warn_of_lost_key(const LostKey *lost)
 		return;
 	tk_begin_section(&saved);
 	foreach(lc, tk_find_sent_tables(d, list_make1_oid(lost->shape->relid)))
-		tk_apply_bits((const TkSentTable *) lfirst(lc), TK_DIFF_KEY_COLUMNS);
+		tk_apply_bits((const TkSentTable *) lfirst(lc), KEYLESS);
 	tk_end_section(&saved);
 }
 
@@ -125,7 +127,7 @@ tk_diff_keys(const TkSentTable *table, const TkKeyChange *change, TkDiff *diff)
 	{
 		tk_take_note(note);
 		bits = compare_keys(table, lost->shape, change);
-		diff->bits |= bits == 0 && tk_any_sent_leaf(table, tk_is_written_here) ? TK_DIFF_KEY_COLUMNS : bits;
+		diff->bits |= bits == 0 && tk_any_sent_leaf(table, tk_is_written_here) ? KEYLESS : bits;
 		return;
 	}
 
@@ -135,5 +137,5 @@ tk_diff_keys(const TkSentTable *table, const TkKeyChange *change, TkDiff *diff)
 	if (lost == NULL && change->after->nkeys == 0)
 		note_lost_key(table, change);
 	else
-		diff->bits |= bits;
+		diff->bits |= bits | (change->before->nkeys == 0 ? TK_DIFF_KEYLESS : 0);
 }

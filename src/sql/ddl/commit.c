@@ -23,6 +23,7 @@
 #include "sql/api/deferred.h"
 #include "sql/auto_join/concurrent.h"
 #include "sql/auto_join/identities.h"
+#include "sql/auto_join/predecessors.h"
 #include "sql/auto_join/swaps.h"
 #include "sql/auto_join/withheld.h"
 #include "sql/ddl/changed_keys.h"
@@ -33,6 +34,7 @@
 #include "sql/masks/sent_columns.h"
 #include "sql/produce/producers.h"
 #include "sql/tables/joining.h"
+#include "sql/warnings/repair_notice.h"
 #include "sql/warnings/review.h"
 
 static bool
@@ -84,7 +86,8 @@ work_off_journal(bool preparing)
 	tk_review_departed_tables();
 	if (tk_list_notes(TK_NOTE_SENT_COLUMNS) != NIL)
 		report_sent_columns();
-	tk_send_warning_messages();
+	tk_judge_predecessors();
+	tk_announce_repairs(tk_send_warning_messages());
 	tk_check_productions(preparing);
 	XactReadOnly = read_only;
 }

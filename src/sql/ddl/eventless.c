@@ -43,20 +43,33 @@ concerns_table(const TkEventless *event, const TkSentTable *table, TkDifference 
 	return event->kind == kind && tk_oid_set_has(event->above, table->relid) && tk_sends_rows_of(table, event->relid);
 }
 
-/* Protects the keys of detached rows even if no deletes are sent and so no warning is given: that option may change. */
-static void
-keep_detached_keys(const TkSentTable *table, const List *events)
+static bool
+has_event(const TkSentTable *table, const List *events, TkDifference kind)
 {
 	const ListCell *lc;
 
 	foreach(lc, events)
 	{
-		if (concerns_table((const TkEventless *) lfirst(lc), table, TK_DIFF_DETACHED))
-		{
-			tk_keep_keys(table->d, table->relid, TK_LOSS_PARTITION);
-			return;
-		}
+		if (concerns_table((const TkEventless *) lfirst(lc), table, kind))
+			return true;
 	}
+	return false;
+}
+
+/* The stream of a relay or subscription names only the partitions of a truncated table. */
+static bool
+is_truncated_whole(const TkSentTable *table, const List *truncated)
+{
+	return tk_oid_set_has(truncated, table->relid) || tk_oids_not_in_set(tk_sent_leaves(table), truncated) == NIL;
+}
+
+/* Protects the keys of archived rows even if no deletes are sent and so no warning is given: that option may change. */
+static void
+keep_archived_keys(const TkSentTable *table, const List *events, const List *truncated)
+{
+	if (has_event(table, events, TK_DIFF_DETACHED) ||
+		(has_event(table, events, TK_DIFF_TRUNCATED) && !is_truncated_whole(table, truncated)))
+		tk_keep_keys(table->d, table->relid, TK_LOSS_PARTITION);
 }
 
 /*
@@ -128,7 +141,7 @@ tk_warn_of_eventless(const TkDefinition *d, const List *events, const List *trun
 
 		if (table->entry->outbox)
 			continue;
-		keep_detached_keys(table, events);
+		keep_archived_keys(table, events, truncated);
 		for (int kind = TK_DIFF_TRUNCATED; kind <= kinds; kind <<= 1)
 		{
 			if ((kinds & kind) != 0 && (kind != TK_DIFF_TRUNCATED || !sends_truncation(table, truncated)))

@@ -234,6 +234,14 @@ fill_in(const char *text, const TkSentTable *table, const TkDetail *detail)
 	return result.data;
 }
 
+/* Do the rows get other keys or Kafka partitions?  A key that goes and returns may be the same, which a repair sees. */
+static bool
+has_new_key(const TkDiff *diff)
+{
+	return (diff->bits & (TK_DIFF_KEY_BYTES | TK_DIFF_PARTITIONS)) != 0 ||
+		(diff->bits & (TK_DIFF_KEY_COLUMNS | TK_DIFF_KEYLESS)) == TK_DIFF_KEY_COLUMNS;
+}
+
 static void
 warn_by_rule(const TkSentTable *table, const Rule *rule, const TkDetail *detail, const TkDiff *diff)
 {
@@ -243,6 +251,8 @@ warn_by_rule(const TkSentTable *table, const Rule *rule, const TkDetail *detail,
 		warning.members = detail->members;
 	if (rule->kind == TK_WARNING_KEY_CHANGED && (diff->bits & TK_DIFF_KEY_SCHEMA) != 0)
 		warning.needs_new_topic = holds(HAS_ROWS, table);
+	if ((TK_WARNING_BIT(rule->kind) & TK_WARNINGS_OF_NEW_KEYS) != 0)
+		warning.loses_no_rows = !has_new_key(diff);
 	warning.has_whole_hint = diff->remedy != NULL;
 	warning.traits = diff->remedy != NULL ? TK_TRAIT_SECOND_FORMAT : 0;
 	if (diff->remedy != NULL)

@@ -55,7 +55,10 @@ typedef enum TkDifference
 	 * With TK_DIFF_KEY_COLUMNS: the keys keep their names and values, and only their schema is new.  No repair
 	 * deletes the old bytes of such a key, because a consumer would delete the live row for that.
 	 */
-	TK_DIFF_KEY_SCHEMA = 1 << 27
+	TK_DIFF_KEY_SCHEMA = 1 << 27,
+
+	/* With TK_DIFF_KEY_COLUMNS: nothing is known to have changed, except that the table has or had no key. */
+	TK_DIFF_KEYLESS = 1 << 28
 } TkDifference;
 
 /* What a warning needs to know of a difference.  Any field but the first may be unset. */

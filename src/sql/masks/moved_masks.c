@@ -248,7 +248,7 @@ hides_partitions(const TkDefinition *d, Oid relid)
 }
 
 static void
-tell_of_held_partition(const TkDefinition *d, Oid relid)
+tell_of_held_partition(const TkDefinition *d, Oid relid, bool hides)
 {
 	Privileged	saved;
 
@@ -256,33 +256,33 @@ tell_of_held_partition(const TkDefinition *d, Oid relid)
 	if (tk_is_at_home(d->pipeline_id) && tk_hold_back_quietly(d, relid))
 		ereport(NOTICE,
 				(errmsg("pipeline \"%s\" does not send the detached partition %s", d->name, tk_qualified_name(relid)),
-				 errdetail("Its former parent hid columns or rows."),
-				 errhint("If the table stays in use, add it with options that hide them: %s.",
+				 hides ? errdetail("Its former parent hid columns or rows.") : 0,
+				 errhint("If the table stays in use, add it%s: %s.", hides ? " with options that hide them" : "",
 						 tk_propose_return(d, relid, NULL, tk_no_options()))));
 	tk_end_section(&saved);
 }
 
 /*
- * If a former ancestor has the option columns or where, a pattern must not add the detached table with all its columns
- * and rows.  Stores these options for the table, so that it stays out (auto_join/matching.c).  A partition of an
- * excluded table or of an outbox stays out too.
+ * Keeps a detached partition from joining by a pattern (auto_join/matching.c), because it is usually an archive.  A
+ * former child stays out only if an ancestor has the option columns or where.  Both get these options for add_table().
  */
 static void
 keep_selection(const TkDefinition *d, Oid relid, const List *above, bool was_partition)
 {
 	Jsonb	   *hidden = tk_no_options();
+	bool		hides;
 	ListCell   *lc;
 
 	foreach(lc, tk_load_table_entries(d, above))
 		hidden = tk_merge_options(hidden, tk_pick_selection(lfirst(lc)));
-	if (JB_ROOT_COUNT(hidden) == 0 && tk_is_wanted_by_patterns(d, relid) &&
-		tk_filter_tables(d, above, hides_partitions) != NIL)
+	hides = JB_ROOT_COUNT(hidden) > 0 || tk_filter_tables(d, above, hides_partitions) != NIL;
+	if (JB_ROOT_COUNT(hidden) == 0 && was_partition && !d->routing.leaves && tk_is_wanted_by_patterns(d, relid))
 		hidden = tk_make_unknown_selection();
 	if (JB_ROOT_COUNT(hidden) == 0 || d->publication != NULL || tk_published_operations(d, relid) != 0)
 		return;
 	tk_store_selection_of_parent(d, relid, hidden);
 	if (was_partition)
-		tell_of_held_partition(d, relid);
+		tell_of_held_partition(d, relid, hides);
 }
 
 /* Were the rows of a former partition sent to the topic of one of its ancestors? */

@@ -51,7 +51,7 @@ tk_find_reason_to_hold_back(const TkDefinition *d, Oid relid)
 	if (entry == NULL || !has_selection(entry))
 		return NULL;
 	if (tk_has_unknown_selection(entry))
-		return "it was restored outside of the pipeline, or detached from a table that is not sent whole, "
+		return "it is a detached partition, or was restored outside of the pipeline, "
 			"and may have columns or rows to hide";
 	return "its former parent hid columns or rows";
 }

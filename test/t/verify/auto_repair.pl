@@ -89,19 +89,23 @@ TRUNCATE parts_2;
 BEGIN;
 CREATE TABLE aside.swapped (id int PRIMARY KEY, v text);
 INSERT INTO aside.swapped VALUES (2, 'new');
-DROP TABLE swapped;
+ALTER TABLE swapped RENAME TO archived;
+ALTER INDEX swapped_pkey RENAME TO archived_pkey;
 ALTER TABLE aside.swapped SET SCHEMA public;
 COMMIT;
+DROP TABLE archived;
 
 DELETE FROM renamed WHERE id = 1;
 ALTER TABLE renamed RENAME TO moved;
 SELECT kafka.alter_pipeline('auto', '{"auto_repair": "all"}');
 SQL
 my $only_copy = q(stale keys stay, because the topic may have their only copy, and the table's option auto_delete);
-warnings_become($node, <<"END", '"all" settles those about keys, but not after a swap or a dismissed drop');
+warnings_become($node, <<"END", '"all" settles those about keys, but not after archiving or a new key');
 parts truncated: $only_copy lacks "partition_removed"
+rekeyed key_changed: stale keys stay, because they may be the old keys of rows that have got new ones
 swapped replaced: $only_copy lacks "replaced"
 END
+query($node, q(CALL kafka.repair('auto', 'rekeyed', delete_stale => true)));
 is_mirrored($node, "auto.public.$_", "TABLE $_", "table $_ equals its topic") foreach qw(emptied rekeyed moved);
 is(count_deletes('parts') + count_deletes('swapped'), 0, 'the other topics keep their keys');
 
@@ -129,7 +133,8 @@ SQL
 	query($node, <<'SQL');
 DROP TABLE archive_1;
 BEGIN; ALTER TABLE unlogged_1 SET UNLOGGED; DROP TABLE unlogged_1; COMMIT;
-BEGIN; DROP TABLE undeleted; CREATE TABLE undeleted (id int PRIMARY KEY, v text); COMMIT;
+BEGIN; ALTER TABLE undeleted RENAME TO former; CREATE TABLE undeleted (id int PRIMARY KEY, v text); COMMIT;
+DROP TABLE former;
 SQL
 	query($node, sprintf $operations, 'null');
 	warnings_become($node, <<"END", 'after drops and a swap while no deletes were sent, and of an unlogged partition');

@@ -1,5 +1,5 @@
 # A tenant of a shared topic loses rows while it isn't sent. When it returns it gets a warning, and the option
-# auto_repair leaves its keys alone, but not those of other tenants.
+# auto_repair leaves its keys alone, but not those of other tenants. An empty auto_delete protects dropped tables too.
 use strict;
 use warnings;
 
@@ -28,7 +28,7 @@ sub create_shared_pipeline
 	my ($name, $rule, @source) = @_;
 
 	return create_pipeline($node, $name, @source, options => {
-		topic_partitions => 1, @source ? () : (include => "$name\[.][a-z]+"),
+		topic_partitions => 1, auto_delete => [], @source ? () : (include => "$name\[.][a-z]+"),
 		topic_rules => [ { %$rule, topic => "tenants.$name", rename_schemas => \1, key_field => 'shop' } ] });
 }
 
@@ -182,18 +182,16 @@ ALTER PUBLICATION swap ADD TABLE swap.late;
 INSERT INTO swap.late VALUES (2);
 TRUNCATE swap.late;
 SQL
-my $earlier_tag = 'stale keys stay, because the topic may have their only copy: they have an earlier value';
-warnings_become($node,
-	qr/\A(swap[.](atonce|behind) \w+: $earlier_tag.*[a-z]\n)+swap[.]late truncated: $earlier_tag.*[a-z]\z/,
-	'the keys of predecessors stay when the tags change');
-is(join(' ', grep { !/new_/ } list_deleted_keys('tenants.swap')),
-	'{"id":1,"shop":"stays"}', '... and only the table that has stayed loses its earlier ones');
+my $old_keys = 'stale keys stay, because they may be the old keys of rows that have got new ones';
+warnings_become($node, qr/\A(swap[.](atonce|behind|late|stays) \w+: stale keys stay.*[^.]\n)+swap[.]stays \w+: $old_keys\z/,
+	'the warnings stay when the tags change');
+is(join(' ', grep { !/new_/ } list_deleted_keys('tenants.swap')), '', '... and no key with an earlier tag is deleted');
 query($node, q(CALL kafka.drop_pipeline('swap')));
 is(query($node, 'SELECT count(*) FROM kafka.written_tag'), 0, 'a dropped pipeline leaves no tags');
 
 # The same holds for a topic that a table has for itself.
 query($node, 'CREATE PUBLICATION alone');
-create_pipeline($node, 'alone', publication => 'alone', options => { topic_partitions => 1 });
+create_pipeline($node, 'alone', publication => 'alone', options => { topic_partitions => 1, auto_delete => [] });
 my $alone = 'CREATE TABLE alone (id int PRIMARY KEY); ALTER PUBLICATION alone ADD TABLE alone;'
   . 'INSERT INTO alone VALUES';
 query($node, "CALL kafka.pause('alone'); $alone (1); DROP TABLE alone; $alone (2); CALL kafka.resume('alone')");

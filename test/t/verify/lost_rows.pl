@@ -163,14 +163,14 @@ END
 };
 
 subtest 'a dump is restored' => sub {
-	my @crashes = (database => 'old');
+	my @crashes = (database => 'crashes');
 	my @restored = (database => 'restored');
 	my $dump = $node->basedir . '/dump.sql';
 
-	$node->command_ok([ 'pg_dump', '-f', $dump, $node->connstr('old') ], 'pg_dump');
+	$node->command_ok([ 'pg_dump', '-f', $dump, $node->connstr('crashes') ], 'pg_dump');
 	query($node, 'INSERT INTO crashed VALUES (7)', @crashes);
 	settle($node, 'proof_unlogged', @crashes);
-	query($node, 'DROP DATABASE old WITH (FORCE)');
+	query($node, 'DROP DATABASE crashes WITH (FORCE)');
 	query($node, 'CREATE DATABASE restored');
 	$node->command_ok([ 'psql', '-Xq', '-v', 'ON_ERROR_STOP=1', '-f', $dump, $node->connstr('restored') ], 'psql');
 	query($node, q(CALL kafka.resume('proof_unlogged')), @restored);

@@ -6,12 +6,13 @@
  * should be deleted, but after DROP of an old partition the topic may have the only copy of the row.  So a plan deletes
  * keys only if a warning asks for that, and if kafka.kept_keys has no event against it (server/catalog/kept_keys.c).
  *
- * Each warning stores the signature of the plan that was last tried for it (attempts.c).  A warning with no signature
- * or another one is due at once.
+ * Each warning stores the signature of the plan that was last tried for it (verify/attempts.c).  A warning with no
+ * signature or another one is due at once.
  *
- * A warning may outlast its repair, if rows were spared (spared_rows.c) or stale keys must stay.  With "resend_history":
- * false it then stores a signature of only the options, and is in no plan until these change.  Otherwise any later DDL,
- * such as each new partition, would have the table read again, and might send the rows that have expired meanwhile.
+ * A warning may outlast its repair, if rows were spared (verify/spared_rows.c) or stale keys must stay.  With
+ * "resend_history": false it then stores a signature of only the options, and is in no plan until these change.
+ * Otherwise any later DDL, such as each new partition, would have the table read again, and might send the rows that
+ * have expired meanwhile.
  */
 #include "postgres.h"
 
@@ -20,12 +21,12 @@
 #include "utils/timestamp.h"
 
 #include "server/catalog/kept_keys.h"
+#include "server/catalog/repair_plan.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/relayed/relay_copies.h"
 #include "server/table/relatives.h"
 #include "server/table/table_topic.h"
-#include "verify/repair_plan.h"
 
 #define KIND(name) TK_WARNING_BIT(TK_WARNING_##name)
 
@@ -34,6 +35,9 @@
 
 /* The option resend_history limits the repairs after these kinds. */
 #define KINDS_OF_MIGRATIONS (KIND(COLUMN_ADDED) | KIND(REWRITTEN) | KIND(LABEL_RENAMED))
+
+/* From this attempt on a repair counts as stuck. */
+#define STUCK_ATTEMPT 3
 
 /* What the plan depends on */
 typedef struct Facts
@@ -179,8 +183,6 @@ find_ban(const Facts *facts)
 		return "the table is skipped while it has the warning rule_lost";
 	if ((facts->all_kinds & KIND(SUBSCRIPTION_GAP)) != 0)
 		return "the table is skipped while it has the warning subscription_gap";
-	if (tk_has_doubted_copy(tk_tables_below(list_make1_oid(facts->relid))))
-		return "the table is skipped until the relay has compared it with the source";
 	return NULL;
 }
 
@@ -194,24 +196,24 @@ static const char *
 find_ban_on_deletes(const Facts *facts)
 {
 	const TkTableEntry *entry = facts->entry;
-	int			causes = tk_find_key_losses(facts->d, facts->relid, facts->topic, NULL);
+	int			causes = tk_find_key_losses(facts->d, facts->relid, facts->topic);
 
 	if (find_mode(facts->d) != TK_AUTO_REPAIR_ALL)
 		return "stale keys stay, because the option auto_repair is \"rows\"";
 	if (((facts->all_kinds | (entry != NULL ? entry->ignored_warnings : 0)) & KIND(TOPIC_SHARED)) != 0)
 		return "stale keys stay, because another database may write to the topic";
 	if (facts->is_detaching || (facts->kinds & KIND(PARTITION_REMOVED)) != 0)
-		causes |= TK_LOSS_PARTITION & ~(entry != NULL ? entry->auto_delete : 0);
-	if ((causes & ~(TK_LOSS_TABLE | TK_LOSS_PARTITION)) != 0)
+		causes |= TK_LOSS_PARTITION & ~tk_find_deletable_losses(facts->d, entry);
+	if ((causes & ~(TK_LOSS_TABLE | TK_LOSS_DROPPED | TK_LOSS_PARTITION | TK_LOSS_KEY)) != 0)
 		return "stale keys stay, because the topic may have their only copy: "
 			"it has another history than the table, as after a restore, a failover or skipped transactions";
-	if ((causes & TK_LOSS_TABLE) != 0)
+	if ((causes & (TK_LOSS_TABLE | TK_LOSS_DROPPED)) != 0)
 		return "stale keys stay, because the topic may have their only copy, "
 			"and the table's option auto_delete lacks \"replaced\"";
 	if ((causes & TK_LOSS_PARTITION) != 0)
 		return "stale keys stay, because the topic may have their only copy, "
 			"and the table's option auto_delete lacks \"partition_removed\"";
-	return NULL;
+	return (causes & TK_LOSS_KEY) != 0 ? TK_OLD_KEYS_STAY : NULL;
 }
 
 /* Rows are spared only if no other warning says that the topic lacks some.  A removed partition leaves only keys. */
@@ -231,6 +233,12 @@ decide_actions(TkRepairPlan *plan, const Facts *facts)
 {
 	if ((plan->limit = find_ban(facts)) != NULL)
 		return;
+	plan->awaits_relay = tk_has_doubted_copy(tk_tables_below(list_make1_oid(facts->relid)));
+	if (plan->awaits_relay)
+	{
+		plan->limit = "the table is skipped until the relay has compared it with the source";
+		return;
+	}
 	if ((facts->kinds & tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE)) != 0)
 	{
 		plan->limit = find_ban_on_deletes(facts);
@@ -320,6 +328,25 @@ tk_plan_repair(int32 pipeline_id, Oid relid)
 	return make_plan(find_enabled_definition(pipeline_id), relid);
 }
 
+uint64
+tk_find_healing_kinds(const TkDefinition *d, Oid relid)
+{
+	TkRepairPlan plan;
+	uint64		kinds = 0;
+	ListCell   *lc;
+
+	if (find_mode(d) == TK_AUTO_REPAIR_OFF || !d->enabled)
+		return 0;
+	plan = make_plan(d, relid);
+	foreach(lc, plan.warnings)
+		kinds |= get_kind(lfirst(lc));
+	if (plan.awaits_relay)
+		return kinds;
+	if (!plan.compares || plan.due_at == DT_NOEND || plan.failures >= STUCK_ATTEMPT)
+		return 0;
+	return plan.deletes ? kinds : kinds & ~TK_WARNINGS_OF_KEYS_ONLY;
+}
+
 /* An attempt is stored as a failure before it begins, so one that is under way has a due time too. */
 bool
 tk_has_pending_repair(int32 pipeline_id)
@@ -354,5 +381,5 @@ tk_may_ask_for_repair(int32 pipeline_id, const TkRow *warning)
 	if (find_mode(d) != TK_AUTO_REPAIR_ALL)
 		return false;
 	entry = tk_load_table_entry(d, DatumGetObjectId(tk_get_value(warning, "table")));
-	return kind != KIND(PARTITION_REMOVED) || (entry != NULL && (entry->auto_delete & TK_LOSS_PARTITION) != 0);
+	return kind != KIND(PARTITION_REMOVED) || (tk_find_deletable_losses(d, entry) & TK_LOSS_PARTITION) != 0;
 }

@@ -8,14 +8,25 @@
 #include "postgres.h"
 
 #include "server/catalog/catalog.h"
-#include "verify/comparison.h"
+
+#define TK_OLD_KEYS_STAY "stale keys stay, because they may be the old keys of rows that have got new ones"
+
+/* Does a repair leave out the rows whose keys the topic lacks?  See verify/spared_rows.c. */
+typedef enum TkSparing
+{
+	TK_SPARE_NONE,
+	TK_SPARE_IF_SAME_KEYS,		/* yes, unless the topic has stale keys */
+	TK_SPARE_ALL,
+	TK_SPARE_VALUES				/* yes, and also the rows of which the topic lacks only TOASTed values */
+} TkSparing;
 
 typedef struct TkRepairPlan
 {
 	Oid			relid;
 	List	   *warnings;		/* the rows of kafka.warning to act on; NIL: there is nothing to do */
 	bool		compares;		/* a repair can help, and so the table is read */
-	bool		is_silent;		/* the plan has only relid, and is for silent.c */
+	bool		is_silent;		/* the plan has only relid, and is for verify/silent.c */
+	bool		awaits_relay;	/* another plan follows when the relay has compared the table */
 	bool		deletes;
 	bool		resends;		/* the repair may send all rows instead of comparing them */
 	TkSparing	sparing;
@@ -35,6 +46,9 @@ typedef struct TkRepairPlan
  */
 extern List *tk_list_tables_to_repair(int32 pipeline_id);
 extern TkRepairPlan tk_plan_repair(int32 pipeline_id, Oid relid);
+
+/* Returns the kinds of the table's warnings that a repair is expected to settle, unless it has failed too often. */
+extern uint64 tk_find_healing_kinds(const TkDefinition *d, Oid relid);
 
 /* Is a repair of any table due, under way, or to be repeated?  Also true while the pipeline is paused.  Needs SPI. */
 extern bool tk_has_pending_repair(int32 pipeline_id);

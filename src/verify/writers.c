@@ -1,0 +1,222 @@
+/*
+ * writers.c
+ *	  Proves that a record is this pipeline's, by the id of its Kafka producer.
+ *
+ * Nothing in a record proves that: two shards with the same pipeline name write the same "source".  But a Kafka cluster
+ * gives each transactional id a producer id that it never gives to another, and each batch of records has that id.
+ *
+ * The coordinator tells the present ids.  It forgets a transactional id that has been idle for a week, so the worker
+ * also stores each id that it has used (worker/producer_ids.c).  An id that neither knows only keeps keys in the
+ * topic, and so does a cluster that doesn't answer our own requests.
+ *
+ * A restored dump is different, because its snapshot writes all keys of the original again, and the original may still
+ * run.  So no record of a restored pipeline counts as long as the topic has any record of another producer.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_type.h"
+#include "miscadmin.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+
+#include "kafka/client/kafka_consumer.h"
+#include "kafka/wire/kafka_batches.h"
+#include "kafka/wire/kafka_markers.h"
+#include "protocol/pipeline.h"
+#include "protocol/pool.h"
+#include "server/catalog/rows.h"
+#include "server/runtime/process.h"
+#include "sql/warnings/topic_history.h"
+#include "verify/writers.h"
+
+#define ANSWER_MS 30000
+
+/* The offsets of a partition that are ours.  A range also spans markers, and records that compaction has removed. */
+typedef struct OwnOffsets
+{
+	TkOffsetRange *ranges;		/* sorted */
+	size_t		n;
+	size_t		room;
+	int64		scanned;		/* up to before this offset */
+	bool		is_open;		/* no other producer's batch has followed the last range */
+} OwnOffsets;
+
+typedef struct TkWriters
+{
+	List	   *producers;		/* of int64 * */
+	bool		is_restored;
+	bool		has_others;		/* the topic has a batch of another producer */
+	int			round;			/* that has scanned last */
+	int			npartitions;
+	OwnOffsets *partitions;
+} TkWriters;
+
+static const TkKafkaWait patience = {ANSWER_MS, tk_is_interrupt_pending};
+
+static bool
+is_own_producer(const TkWriters *writers, int64 id)
+{
+	const ListCell *lc;
+
+	foreach(lc, writers->producers)
+	{
+		if (*(const int64 *) lfirst(lc) == id)
+			return true;
+	}
+	return false;
+}
+
+static void
+add_producer(TkWriters *writers, int64 id)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+
+	if (id != TK_NO_PRODUCER && !is_own_producer(writers, id))
+		writers->producers = lappend(writers->producers, memcpy(palloc(sizeof(id)), &id, sizeof(id)));
+	MemoryContextSwitchTo(caller);
+}
+
+void
+tk_load_own_producers(TkComparison *c)
+{
+	const TkRow *state = tk_find_row("pipeline_state", TK_CELLS(TK_OF_PIPELINE(tk_pipeline->definition->pipeline_id)));
+	const TkRow *stored = tk_find_written_topic(tk_pipeline->definition, tk_pipeline->progress_topic);
+	Datum	   *ids;
+	int			n;
+
+	if (c->writers == NULL)
+		c->writers = MemoryContextAllocZero(TopTransactionContext, sizeof(TkWriters));
+	c->writers->is_restored = state == NULL || !tk_is_null(state, "restored_at");
+	if (stored == NULL || tk_is_null(stored, "producers") ||
+		strcmp(tk_get_text(stored, "producers_cluster"), tk_get_text(stored, "cluster")) != 0)
+		return;
+	deconstruct_array(DatumGetArrayTypeP(tk_get_value(stored, "producers")), INT8OID, sizeof(int64), FLOAT8PASSBYVAL,
+					  TYPALIGN_DOUBLE, &ids, NULL, &n);
+	for (int i = 0; i < n; i++)
+		add_producer(c->writers, DatumGetInt64(ids[i]));
+}
+
+/* Returns whether Kafka has answered.  Raises an error unless the cluster doesn't know the request. */
+static bool
+check_answer(const TkComparison *c, TkKafkaStatus status, const TkKafkaError *error)
+{
+	CHECK_FOR_INTERRUPTS();
+	if (status != TK_KAFKA_OK && !tk_is_unsupported(error->code))
+		ereport(ERROR,
+				(errcode(status == TK_KAFKA_RETRY ? ERRCODE_CONNECTION_FAILURE : ERRCODE_FDW_ERROR),
+				 errmsg("could not tell who has written topic \"%s\": %s", c->topic, error->message),
+				 errhint("kafka.check('%s') looks for the cause.", tk_pipeline->definition->server_name)));
+	return status == TK_KAFKA_OK;
+}
+
+static void
+add_present_producers(const TkComparison *c, TkRpc *rpc)
+{
+	for (int i = 0; i < tk_pipeline->pool_size; i++)
+	{
+		char		id[TK_TRANSACTIONAL_ID_MAX];
+		TkTransactionDescription found;
+		TkKafkaError error;
+
+		tk_transactional_id(id, tk_pipeline->prefix, i);
+		if (check_answer(c, tk_rpc_describe(rpc, id, &patience, &found, &error), &error) && found.found)
+			add_producer(c->writers, found.producer_id);
+	}
+}
+
+static void
+note_run(TkWriters *writers, OwnOffsets *own, const TkBatchRun *run)
+{
+	bool		was_open = own->is_open;
+
+	own->is_open = is_own_producer(writers, run->producer_id);
+	writers->has_others |= !own->is_open;
+	if (!own->is_open)
+		return;
+	if (own->n == own->room)
+	{
+		own->room = Max(2 * own->room, 16);
+		own->ranges = own->ranges == NULL ?
+			MemoryContextAlloc(TopTransactionContext, own->room * sizeof(TkOffsetRange)) :
+			repalloc_huge(own->ranges, own->room * sizeof(TkOffsetRange));
+	}
+	if (!was_open)
+		own->ranges[own->n++].first = run->first;
+	own->ranges[own->n - 1].end = run->end;
+}
+
+/* A stale key has no record from this round's start on, so the scan ends there. */
+static void
+scan_partition(const TkComparison *c, TkRpc *rpc, int32 partition, int64 log_start)
+{
+	static TkBatchScan scan;
+	OwnOffsets *own = &c->writers->partitions[partition];
+	TkKafkaError error;
+
+	scan.topic = c->topic;
+	scan.partition = partition;
+	own->is_open &= own->scanned >= log_start;
+	scan.next = own->scanned = Max(own->scanned, log_start);
+	while (own->scanned < tk_offset_in(&c->before, partition) &&
+		   check_answer(c, tk_rpc_scan_batches(rpc, &scan, &patience, &error), &error) && scan.next > own->scanned)
+	{
+		for (int i = 0; i < scan.nruns; i++)
+			note_run(c->writers, own, &scan.runs[i]);
+		own->scanned = scan.next;
+	}
+}
+
+static void
+scan_topic(const TkComparison *c)
+{
+	static TkRpc *rpc;
+	static TkPartitionEnds ends;
+	const char *topic = c->topic;
+	TkTopicList topics = {&topic, 1};
+	TkWriters  *writers = c->writers;
+	TkKafkaError error;
+
+	if (rpc == NULL && (rpc = tk_rpc_create(tk_pipeline->conf, &error)) == NULL)
+		return;
+	add_present_producers(c, rpc);
+	if (!check_answer(c, tk_rpc_partition_ranges(rpc, &topics, 0, &patience, &ends, &error), &error))
+		return;
+	if (writers->partitions == NULL)
+	{
+		writers->npartitions = ends.n;
+		writers->partitions = MemoryContextAllocZero(TopTransactionContext, (ends.n + 1) * sizeof(OwnOffsets));
+	}
+	for (int i = 0; i < ends.n; i++)
+	{
+		if (ends.ends[i].partition >= 0 && ends.ends[i].partition < writers->npartitions)
+			scan_partition(c, rpc, ends.ends[i].partition, ends.ends[i].low);
+	}
+}
+
+static int
+compare_with_range(const void *offset, const void *range)
+{
+	return *(const int64 *) offset < ((const TkOffsetRange *) range)->first ? -1 :
+		*(const int64 *) offset >= ((const TkOffsetRange *) range)->end;
+}
+
+/*
+ * Compaction may have removed another producer's record between our reading it and the scan, so that it seems ours.
+ * But then its key has a later record, for which mend.c spares it.
+ */
+bool
+tk_is_own_record(TkComparison *c, const TkItem *record)
+{
+	TkWriters  *writers = c->writers;
+	int64		offset = tk_item_offset(record);
+	const OwnOffsets *own;
+
+	if (writers->round != c->round)
+		scan_topic(c);
+	writers->round = c->round;
+	if (tk_item_partition(record) >= writers->npartitions || (writers->is_restored && writers->has_others))
+		return false;
+	own = &writers->partitions[tk_item_partition(record)];
+	return own->n > 0 && bsearch(&offset, own->ranges, own->n, sizeof(TkOffsetRange), compare_with_range) != NULL;
+}

@@ -1,0 +1,16 @@
+/*
+ * writers.h
+ *	  Proves that a record is this pipeline's, by the id of its Kafka producer.
+ */
+#ifndef TK_WRITERS_H
+#define TK_WRITERS_H
+
+#include "verify/comparison.h"
+
+/* Reads what the catalog knows of the pipeline's producers.  Call this in each round, before the next function. */
+extern void tk_load_own_producers(TkComparison *c);
+
+/* Is the record provably the pipeline's, and does its key concern no other database?  It may read the whole topic. */
+extern bool tk_is_own_record(TkComparison *c, const TkItem *record);
+
+#endif							/* TK_WRITERS_H */

@@ -1,0 +1,103 @@
+# An automatic repair announces itself, keeps to its rate, can be cancelled, and raises no alert unless it is stuck.
+use strict;
+use warnings;
+
+use AutoRepair;
+use Hints qw(follow_hint);
+use Test::More;
+use Time::HiRes qw(time);
+use TransactionalKafka;
+
+my $node = new_node('main', "client_min_messages = error\ntransactional_kafka.test_speedup = 20\n");
+
+# Returns the NOTICE of a repair that the statements get, with its detail and hint.
+sub migrate
+{
+	my ($sql) = @_;
+
+	$node->psql('postgres', "SET client_min_messages = notice; $sql", stderr => \my $told, on_error_die => 1);
+	return join '', $told =~ /NOTICE:  (.* will repair .*\nDETAIL: .*\nHINT: .*)/g;
+}
+
+sub set_rate
+{
+	my ($rate) = @_;
+
+	query($node, "ALTER SYSTEM SET transactional_kafka.max_read_rate = '$rate'; SELECT pg_reload_conf()");
+	wait_until { query($node, 'SHOW transactional_kafka.max_read_rate') eq $rate } 'the new rate';
+	return;
+}
+
+create_server($node);
+query($node, <<'SQL');
+CREATE TABLE small (id int PRIMARY KEY);
+CREATE TABLE wide (id int PRIMARY KEY) WITH (fillfactor = 10);
+INSERT INTO small VALUES (1);
+INSERT INTO wide SELECT generate_series(1, 2200);
+CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE parts_1 PARTITION OF parts FOR VALUES IN (1);
+CREATE TABLE parts_2 PARTITION OF parts FOR VALUES IN (2);
+INSERT INTO parts VALUES (1), (2);
+SQL
+create_pipeline($node, 'heal', tables => [qw(small wide parts)]);
+
+is(migrate('TRUNCATE small'), <<'END' =~ s/\\\n|\n\z//gr, 'DDL tells of its repair');
+pipeline "heal" will repair the topic of table public.small
+DETAIL:  It sends the rows that differ, out of about 0 bytes, and reads at most 20 MB a second. \
+It also deletes the keys that have gone.
+HINT:  To cancel that, SELECT kafka.dismiss_warnings('heal', 'public.small', 'truncated').
+END
+warnings_become($node, '', 'the repair follows');
+is(migrate('DROP TABLE parts_1'), '', 'DDL that causes no repair announces none');
+becomes($node, 'SELECT warnings FROM kafka.metrics', 1, 'its warning raises the alert');
+query($node, q(SELECT kafka.dismiss_warnings('heal')));
+
+subtest 'a slow repair' => sub {
+	set_rate('8kB');
+	my $notice = migrate('BEGIN; ALTER TABLE wide ADD a int DEFAULT 1; TRUNCATE parts; ALTER TABLE parts ADD a int; '
+		  . 'INSERT INTO small VALUES (2); ALTER TABLE small ADD a int DEFAULT 1; COMMIT');
+	like($notice, qr/topics of 2 tables\n.* about 8\d\d kB, and reads at most 8192 bytes a second[.]\n/,
+		'one NOTICE sums up the tables');
+	becomes($node, q(SELECT count(*) FROM kafka.stat_progress_verify WHERE "table" = 'wide'::regclass), 1, 'it begins');
+	becomes($node, 'SELECT warnings FROM kafka.metrics', 1, 'only the warning without a repair raises the alert');
+	is(query($node, q(SELECT kind FROM kafka.warnings WHERE "table" = 'wide'::regclass)), 'column_added',
+		'the view shows the other one too');
+
+	follow_hint($node, $notice =~ s/.*HINT:  //sr, [qr/dismiss_warnings/]);
+	becomes($node, 'SELECT count(*) FROM kafka.stat_progress_verify', 0, 'the hint cancels the repair');
+	is(scalar(consume('heal.public.wide')), 2200, 'no row was sent again');
+	is(query($node, 'SELECT kind FROM kafka.warnings'), 'truncated', 'the hint leaves other warnings alone');
+	query($node, q(SELECT kafka.dismiss_warnings('heal')));
+	set_rate('-1');
+};
+
+subtest 'the default rate' => sub {
+	query($node, <<'SQL');
+CREATE TABLE sparse (id int PRIMARY KEY, pad text) WITH (fillfactor = 10);
+INSERT INTO sparse SELECT i, repeat('x', 500) FROM generate_series(1, 5120) i;
+SELECT kafka.add_table('heal', 'sparse', '{"columns": {"except": ["pad"]}}');
+SQL
+	settle($node, 'heal');
+	like(migrate('ALTER TABLE sparse ADD a int DEFAULT 1'), qr/about 40 MB/, 'a table of 40 MB gets a column');
+	my $begun = time;
+	warnings_become($node, '', 'it is repaired');
+	cmp_ok(time - $begun, '>', 3.5, 'reading it to compare and again to send has taken 2 seconds each');
+	is_mirrored($node, 'heal.public.sparse', 'SELECT id, a FROM sparse', 'the topic has the column');
+};
+
+subtest 'a repair that is stuck' => sub {
+	my $holder = $node->background_psql('postgres');
+
+	query($node, 'ALTER SYSTEM SET transactional_kafka.test_speedup = 100; SELECT pg_reload_conf()');
+	query($node, q(CALL kafka.pause('heal'); ALTER TABLE small ADD b int DEFAULT 1));
+	becomes($node, 'SELECT warnings FROM kafka.metrics', 1, 'a paused pipeline heals nothing');
+	$holder->query_safe('BEGIN; LOCK small');
+	query($node, q(CALL kafka.resume('heal')));
+	becomes($node, q(SELECT now() - since > '6s' AND (SELECT warnings FROM kafka.metrics) = 1 FROM kafka.warnings), 't',
+		'the warning of a table that stays locked raises the alert');
+	$holder->quit;
+	becomes($node, 'SELECT warnings FROM kafka.metrics', 0, 'the alert ends with the lock');
+};
+
+$node->stop;
+done_testing();

@@ -1,0 +1,129 @@
+# With default options an automatic repair deletes only keys that its pipeline has written, and none of an old form.
+use strict;
+use warnings;
+
+use AutoRepair;
+use Hints qw(follow_hint);
+use IPC::Run ();
+use Test::More;
+use TransactionalKafka;
+use Verify qw(plant);
+
+my ($eu, $us) = map { new_node($_, "client_min_messages = error\n") } qw(eu us);
+my $others   = q(stale keys stay, because they may be another producer's, such as a shard's with the same pipeline name);
+my $old_keys = 'stale keys stay, because they may be the old keys of rows that have got new ones';
+
+sub list_deleted
+{
+	my ($topic) = @_;
+	return join ' ', sort map { $_->{key} } grep { !defined $_->{payload} } consume($topic);
+}
+
+create_server($_) foreach $eu, $us;
+
+subtest 'two shards have the same names for their pipeline, database and table' => sub {
+	foreach my $node ($eu, $us)
+	{
+		query($node, 'CREATE TABLE orders (id int PRIMARY KEY)');
+		create_pipeline($node, 'shards', tables => ['orders']);
+	}
+	foreach my $id (1 .. 6)
+	{
+		my $node = $id % 2 ? $eu : $us;
+
+		query($node, "INSERT INTO orders VALUES ($id)");
+		settle($node, 'shards');
+	}
+
+	# Row 5 is copied to the other shard, and a program without transactions imitates a record.
+	query($us, 'INSERT INTO orders VALUES (5)');
+	settle($us, 'shards');
+	my ($record) = consume('shards.public.orders');
+	plant('shards.public.orders', { key => '{"id":7}', value => $record->{payload} =~ s/"id":\d/"id":7/r });
+
+	$eu->restart;
+	query($eu, 'TRUNCATE orders');
+	warnings_become($eu, "orders truncated: $others", 'the warning of a TRUNCATE stays, and says why');
+	is(list_deleted('shards.public.orders'), '{"id":1} {"id":3}', 'the shard deletes only the keys that it wrote last');
+	query($_, q(CALL kafka.drop_pipeline('shards'); DROP TABLE orders)) foreach $eu, $us;
+};
+
+subtest 'the pipeline has got other producer ids, as after an idle week' => sub {
+	query($eu, 'CREATE TABLE idle (id int PRIMARY KEY); INSERT INTO idle VALUES (1)');
+	create_pipeline($eu, 'idle', tables => ['idle']);
+	query($eu, q(SELECT kafka.alter_pipeline('idle', '{"transactional_id_prefix": "idle-anew"}')));
+	query($eu, 'INSERT INTO idle VALUES (2)');
+	settle($eu, 'idle');
+	query($eu, 'TRUNCATE idle');
+	warnings_become($eu, '', 'a TRUNCATE heals');
+	is(list_deleted('idle.public.idle'), '{"id":1} {"id":2}', 'the keys of both producers are deleted');
+	query($eu, q(CALL kafka.drop_pipeline('idle'); DROP TABLE idle));
+};
+
+subtest 'keys of an old form' => sub {
+	my @tables = qw(links retyped rekeyed late same);
+
+	query($eu, "CREATE TABLE $_ (id int PRIMARY KEY, n int NOT NULL); INSERT INTO $_ VALUES (1, 1), (2, 2)")
+	  foreach @tables;
+	create_pipeline($eu, 'forms', options => { include => 'public[.].*' });
+	query($eu, <<'SQL');
+ALTER TABLE rekeyed REPLICA IDENTITY FULL;
+ALTER TABLE links DROP CONSTRAINT links_pkey, ADD nr bigserial PRIMARY KEY;
+ALTER TABLE retyped ALTER id TYPE text;
+SELECT kafka.set_table('forms', 'rekeyed', '{"key": ["id", "n"]}');
+ALTER TABLE late DROP CONSTRAINT late_pkey;
+ALTER TABLE late ALTER id TYPE text;
+ALTER TABLE late ADD PRIMARY KEY (id);
+ALTER TABLE same DROP CONSTRAINT same_pkey;
+DELETE FROM same WHERE id = 2;
+ALTER TABLE same ADD PRIMARY KEY (id);
+SQL
+	warnings_become($eu, <<"END", 'a new key stays a warning, but a key that has only returned does not');
+late key_changed: $old_keys
+late redefined: $old_keys
+links key_changed: $old_keys
+rekeyed redefined: $old_keys
+retyped key_changed: $old_keys
+END
+	is(list_deleted("forms.public.$_"), '', "table $_ keeps its old keys") foreach qw(links retyped rekeyed late);
+	is_mirrored($eu, 'forms.public.same', 'TABLE same', 'the table whose key has returned equals its topic');
+
+	query($eu, q(BEGIN; SELECT kafka.dismiss_warnings('forms', 'retyped'); TRUNCATE retyped; COMMIT));
+	becomes($eu, q(SELECT auto_repair FROM kafka.warnings WHERE kind = 'truncated'), $old_keys,
+		'a later TRUNCATE deletes no old key either');
+
+	follow_hint($eu, query($eu, q(SELECT hint FROM kafka.warnings WHERE "table" = 'links'::regclass)), [qr/repair/]);
+	is_mirrored($eu, 'forms.public.links', 'TABLE links', 'the hint of a new key works');
+	query($eu, q(CALL kafka.drop_pipeline('forms'); DROP TABLE ) . join ', ', @tables);
+};
+
+subtest 'a restored dump has the topic of its original' => sub {
+	query($eu, 'CREATE TABLE users (id int PRIMARY KEY); INSERT INTO users VALUES (1), (2)');
+	create_pipeline($eu, 'dumped', tables => ['users']);
+	IPC::Run::run([ 'pg_dump', $eu->connstr('postgres') ], '>', \my $dump) or die 'pg_dump has failed';
+	query($eu, q(CALL kafka.pause('dumped')));
+	query($us, 'CREATE DATABASE staging');
+	$us->safe_psql('staging', $dump);
+
+	my %in = (database => 'staging');
+	$us->psql('staging', q(SET client_min_messages = warning; CALL kafka.resume('dumped')), stderr => \my $told);
+	like($told, qr/HINT: .* new topic: SELECT/, 'resume() proposes a new topic');
+	unlike($told, qr/delete_stale/, 'resume() proposes no deletes');
+	warnings_become($us, '', 'the copy equals the topic at first', %in);
+
+	query($us, 'TRUNCATE users', %in);
+	warnings_become($us, "users truncated: $others", 'the warning of a TRUNCATE in the copy stays', %in);
+	is(list_deleted('dumped.public.users'), '', 'the copy deletes no key, although it has written each of them last');
+	$us->psql('staging', q(SET client_min_messages = warning; CALL kafka.verify('dumped')), stderr => \$told);
+	like($told, qr/HINT: .* new topic: SELECT/, 'verify() proposes a new topic too');
+
+	follow_hint($us, query($us, 'SELECT hint FROM kafka.warnings', %in), [qr/set_table/], %in);
+	query($us, 'INSERT INTO users VALUES (3)', %in);
+	settle($us, 'dumped', %in);
+	query($us, 'TRUNCATE users', %in);
+	warnings_become($us, '', 'a TRUNCATE heals in the topic of the hint', %in);
+	is(list_deleted('dumped.public.users'), '', "the original's topic still has all its keys");
+};
+
+$_->stop foreach $eu, $us;
+done_testing();
