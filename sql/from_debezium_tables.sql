@@ -154,6 +154,20 @@ FROM unnest(ARRAY['', 'topic.creation.a.include=.*orders,.*people topic.creation
 	'topic.creation.a.include=.*orders', 'topic.creation.a.include=.*shop.* provide.transaction.metadata=true',
 	:'outbox' || 'topic.creation.a.include=.*', :'outbox' || 'topic.creation.a.include=.*events']) properties;
 
+-- A pipeline follows each topic's limit of size. The server needs options only if the connector has compressed larger
+-- records to fit, or if the server has a lower limit.
+CREATE FUNCTION pg_temp.server_options(properties text) RETURNS text LANGUAGE sql AS $$
+	SELECT string_agg(m[1], ', ')
+	FROM pg_temp.translate(properties) line, regexp_matches(line, 'ALTER SERVER kafka OPTIONS \(([^)]*)\)', 'g') m
+$$;
+\set large 'producer.override.max.request.size=20000000 '
+SELECT pg_temp.server_options(properties) FROM unnest(ARRAY['producer.override.compression.type=zstd', :'large',
+	:'large' || 'producer.override.compression.type=zstd', 'producer.override.max.request.size=99000000']) properties;
+BEGIN;
+ALTER SERVER kafka OPTIONS (ADD "message.max.bytes" '2000000');
+SELECT pg_temp.server_options(:'large');
+ROLLBACK;
+
 -- Settings for a type
 SELECT pg_temp.outcome('value.converter.decimal.format=numeric money.fraction.digits=4 ' || properties)
 FROM unnest(ARRAY['', 'decimal.handling.mode=string', 'table.include.list=shop.people']) properties;

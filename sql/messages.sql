@@ -93,9 +93,9 @@ SELECT pg_temp.sent();
 -- A message that is too large becomes a dead letter, although a row would stop this pipeline. The first one is too
 -- large only in base64, and the next two are not even read.
 BEGIN;
-CALL pg_temp.emit('encoded', repeat('x', 900000));
-CALL pg_temp.emit('content', repeat('x', 2000000));
-CALL pg_temp.emit(repeat('p', 2000000), '');
+CALL pg_temp.emit('encoded', repeat('x', 7000000));
+CALL pg_temp.emit('content', repeat('x', 9000000));
+CALL pg_temp.emit(repeat('p', 9000000), '');
 CALL pg_temp.emit('small', 'goes on');
 COMMIT;
 SELECT pg_temp.sent();

@@ -15,6 +15,7 @@ TOPIC_OPTIONS = {
     "topic_partitions": 'For another number of partitions, give the table a new "topic". More partitions in the old '
                         "topic would separate a key's later records from its earlier ones.",
     "topic_replication_factor": "Kafka's kafka-reassign-partitions.sh changes the replicas of an existing topic.",
+    "compact_topics": "Kafka's kafka-configs.sh changes the cleanup.policy of an existing topic.",
     "topic_config": "Kafka's kafka-configs.sh changes the settings of an existing topic.",
 }
 

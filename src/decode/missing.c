@@ -147,7 +147,7 @@ choose_extras(const TkRowChange *row, const List *gaps)
 		bool		keeps_size = column->type.kind == TK_KIND_TEXT || column->type.kind == TK_KIND_BYTEA;
 		Size		least = column->mask != NULL ? 0 : keeps_size ? gap->size : gap->size / SHRINKAGE;
 
-		if (forgone || least > tk_client_limits->record || gap->size > EXTRAS_MAX - total)
+		if (forgone || least > tk_largest_record(row->change.relation->route) || gap->size > EXTRAS_MAX - total)
 			gap->miss = TK_MISS_UNDELIVERABLE;
 		else
 			total += gap->size;
@@ -265,8 +265,8 @@ warn_of_miss(const TkRelation *sent, Relation relation, const Gap *gap)
 						   tk_shown(sent->schema), tk_shown(sent->table), tk_shown(sent->columns[gap->column].name),
 						   causes[gap->miss]),
 				  gap->miss != TK_MISS_UNDELIVERABLE ? NULL :
-				  psprintf("Raise the server's option message.max.bytes, and run %s for the topic.",
-						   tk_propose_topic_setting(sent->topic, "max.message.bytes=<bytes>")));
+				  psprintf("Run %s for the topic%s.", tk_propose_topic_setting(sent->topic, "max.message.bytes=<bytes>"),
+						   tk_client_limits->follows_topics ? "" : ", and raise the server's option message.max.bytes"));
 }
 
 /* A later record brings the value, or a snapshot does, or there is a warning. */

@@ -66,7 +66,7 @@ tk_logical_messages_init(void)
 Size
 tk_logical_message_limit(void)
 {
-	return Min(tk_client_limits->record, TK_LOGICAL_MESSAGE_MAX);
+	return Min(tk_largest_record(relation.route), TK_LOGICAL_MESSAGE_MAX);
 }
 
 /* Sets *value to the prefix in UTF-8.  Returns false if a character can't be converted; *value then ends before it. */

@@ -34,6 +34,8 @@ tk_propose_higher_limits(const TkTopicRoute *route, size_t size)
 	size_t		limit = TYPEALIGN(MEGABYTE, size + FRAMING);
 	char	   *setting = psprintf("max.message.bytes=%zu", Max(limit, route->max_batch));
 
+	if (tk_client_limits->follows_topics && route->max_batch > 0 && limit <= tk_client_limits->record)
+		return psprintf("Run %s for the topic.", tk_propose_topic_setting(route->to.topic, setting));
 	return psprintf("Run %s for the topic, and set the option \"message.max.bytes\" of server %s to at least %zu.%s",
 					tk_propose_topic_setting(route->to.topic, setting),
 					quote_identifier(tk_pipeline->definition->server_name), limit,
@@ -163,7 +165,7 @@ find_exceeded_limit(const TkDelivery *delivery, const TkRecord *record, TkDeadLe
 	}
 	size = tk_record_size(record->key, record->value, headers, nheaders);
 	letter->size = size.bytes;
-	letter->limit = tk_client_limits->record;
+	letter->limit = tk_record_limit(delivery->route);
 	if (size.client > letter->limit)
 		return "message.max.bytes";
 	letter->limit = tk_client_limits->queue;

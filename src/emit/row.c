@@ -414,6 +414,24 @@ leave_out_truncation(const TkRelation *relation)
 	return true;
 }
 
+/*
+ * A compacted topic takes no record without a key.  If the user has not chosen that compaction, it must not stop the
+ * other tables.  The repair after the key's return brings what is left out here.
+ */
+static inline bool
+leave_out_keyless(const TkChange *change)
+{
+	const TkRelation *relation = change->relation;
+	bool		lacks_key = change->operation == TK_DELETE ? !tk_has_old_key(change) :
+	change->operation != TK_TRUNCATE && relation->nkeys == 0;
+
+	if (likely(!lacks_key) || relation->route == NULL || relation->missing_key != NULL || tk_wants_dead_letters() ||
+		!tk_is_compacted_by_default(relation->route, relation->relid))
+		return false;
+	tk_warn_of_left_out(relation->relid, change->operation != TK_INSERT, "it has no key, and its topic is compacted");
+	return true;
+}
+
 /* The options ask for no deletes, but a topic that keeps truncated rows needs a warning. */
 static pg_noinline void
 leave_out_change(const TkChange *change)
@@ -462,6 +480,8 @@ tk_emit_row(const TkRowChange *row)
 
 	begin_delivery(&delivery, row);
 	trouble = find_trouble(row);
+	if (leave_out_keyless(&row->change))
+		return;
 	if (unlikely(trouble.reason != NULL))
 	{
 		if (tk_is_table_skipped(relation->relid, row->id.commit_lsn))

@@ -9,20 +9,21 @@
 #include "postgres.h"
 
 #include "emit/topic_batches.h"
+#include "emit/topic_creation.h"
 #include "kafka/wire/kafka_markers.h"
-#include "kafka/wire/kafka_survey.h"
 #include "kafka/wire/kafka_topic_ids.h"
 #include "protocol/control.h"
 #include "protocol/patience.h"
-#include "protocol/pipeline.h"
 #include "protocol/pool.h"
-#include "server/options/options.h"
 #include "server/runtime/clock.h"
 
 /* After this time without an answer or a new leader, topics.c takes over and reports the trouble. */
 #define PATIENCE_MS 5000
 
 #define LEADER_POLL_MS 20
+
+/* A request creates at most so many partitions, or else one topic, because a broker answers slowly meanwhile. */
+#define MAX_PARTITIONS 300
 
 static const TkKafkaWait patience = {PATIENCE_MS, tk_is_interrupted};
 
@@ -50,50 +51,62 @@ find_answer(const TkTopicId *ids, const char *name)
 	return ids;
 }
 
-/* Marks the topics that exist, and returns those that certainly don't. */
-static Batch
-find_missing(TkRpc *rpc, TkWantedTopic *topics, int n, bool in_order)
+void
+tk_find_topic_batch(TkRpc *rpc, TkWantedTopic *topics, int n, bool in_order)
 {
 	TkTopicId	ids[TK_TOPIC_BATCH_MAX] = {0};
-	Batch		missing = {.n = 0};
 	TkKafkaError error;
 
 	for (int i = 0; i < n; i++)
 		ids[i].topic = topics[i].name;
 	if (!has_answered(tk_rpc_topic_ids(rpc, ids, n, &patience, &error), &error))
-		return missing;
+		return;
 	for (int i = 0; i < n; i++)
 	{
 		const TkTopicId *answer = find_answer(ids, topics[i].name);
 
 		topics[i].partitions = answer->told ? answer->partitions : 0;
 		topics[i].ready = topics[i].partitions > 0;
-		if (answer->told && !tk_is_topic_id(answer->id))
-			missing.topics[missing.n++] = &topics[i];
-		else if (!topics[i].ready && in_order)
+		topics[i].missing = answer->told && !tk_is_topic_id(answer->id);
+		if (!topics[i].missing && !topics[i].ready && in_order)
 			break;
 	}
-	return missing;
+}
+
+/* Takes the next topics with a plan from *next on, as many as one request may create. */
+static Batch
+take_batch(TkWantedTopic *topics, int n, int *next)
+{
+	Batch		batch = {.n = 0};
+	int			partitions = 0;
+
+	for (; *next < n; (*next)++)
+	{
+		if (topics[*next].plan == NULL)
+			continue;
+		partitions += Max(topics[*next].plan->wish.given.partitions, 1);
+		if (batch.n > 0 && partitions > MAX_PARTITIONS)
+			break;
+		batch.topics[batch.n++] = &topics[*next];
+	}
+	return batch;
 }
 
 /* Returns the topics that the ACLs and the cluster's policies allow. */
 static Batch
 validate_topics(TkRpc *rpc, const Batch *missing, bool in_order)
 {
-	TkTopicSurvey surveys[TK_TOPIC_BATCH_MAX] = {0};
+	List	   *plans = NIL;
 	Batch		allowed = {.n = 0};
 	TkKafkaError error;
 
 	for (int i = 0; i < missing->n; i++)
-	{
-		surveys[i].topic = missing->topics[i]->name;
-		surveys[i].spec = missing->topics[i]->spec;
-	}
-	if (missing->n == 0 || !has_answered(tk_survey_creating(rpc, surveys, missing->n, &patience, &error), &error))
+		plans = lappend(plans, missing->topics[i]->plan);
+	if (missing->n == 0 || !has_answered(tk_settle_topic_plans(rpc, plans, &patience, &error), &error))
 		return allowed;
 	for (int i = 0; i < missing->n; i++)
 	{
-		if (surveys[i].may_create && surveys[i].refusal_code == 0)
+		if (tk_is_plan_accepted(missing->topics[i]->plan))
 			allowed.topics[allowed.n++] = missing->topics[i];
 		else if (in_order)
 			break;
@@ -114,7 +127,7 @@ create_topics(const Batch *allowed)
 	for (int i = 0; i < allowed->n; i++)
 		requests[i] = (TkNewTopic)
 	{
-		.name = allowed->topics[i]->name,.spec = &allowed->topics[i]->spec
+		.name = allowed->topics[i]->name,.spec = &allowed->topics[i]->plan->survey.spec
 	};
 	(void) has_answered(tk_topics_create(tk_current_producer(), requests, allowed->n, &patience, &error), &error);
 	for (int i = 0; i < allowed->n; i++)
@@ -122,7 +135,7 @@ create_topics(const Batch *allowed)
 		if (!requests[i].exists)
 			continue;
 		created.topics[created.n++] = allowed->topics[i];
-		ereport(LOG, (errmsg("pipeline \"%s\" created topic \"%s\"", tk_pipeline->name, requests[i].name)));
+		tk_log_created_topic(allowed->topics[i]->plan);
 	}
 	return created;
 }
@@ -177,15 +190,17 @@ await_leaders(TkRpc *rpc, Batch *created)
 }
 
 void
-tk_ensure_topic_batch(TkRpc *rpc, TkWantedTopic *topics, int n, bool in_order)
+tk_create_topic_batch(TkRpc *rpc, TkWantedTopic *topics, int n, bool in_order)
 {
-	Batch		batch;
-
 	Assert(n <= TK_TOPIC_BATCH_MAX);
-	batch = find_missing(rpc, topics, n, in_order);
-	if (!tk_pipeline->options->create_topics)
-		return;
-	batch = validate_topics(rpc, &batch, in_order);
-	batch = create_topics(&batch);
-	await_leaders(rpc, &batch);
+	for (int next = 0; next < n;)
+	{
+		Batch		missing = take_batch(topics, n, &next);
+		Batch		allowed = validate_topics(rpc, &missing, in_order);
+		Batch		created = create_topics(&allowed);
+
+		await_leaders(rpc, &created);
+		if (in_order && created.n < missing.n)
+			break;
+	}
 }

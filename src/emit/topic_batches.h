@@ -7,24 +7,25 @@
 
 #include "postgres.h"
 
-#include "kafka/client/kafka_producer.h"
 #include "kafka/wire/kafka_rpc.h"
+#include "sql/tables/topic_plan.h"
 
 #define TK_TOPIC_BATCH_MAX 100
 
 typedef struct TkWantedTopic
 {
-	const char *name;			/* these two are the caller's */
-	TkTopicSpec spec;
-
+	const char *name;			/* the caller's */
+	bool		missing;		/* it certainly doesn't exist */
+	TkTopicPlan *plan;			/* the caller begins it for a missing topic that is to be created */
 	bool		ready;			/* it exists; false: the caller must ask about this topic alone */
 	int			partitions;		/* if it was there before; otherwise 0 */
 } TkWantedTopic;
 
 /*
- * Makes as many of the topics ready as it can, and raises no error about the others.  No name may repeat.
+ * These make as many of the topics ready as they can, and raise no error about the others.  No name may repeat.
  * in_order: the first topic that can't be used will stop the pipeline, so no later one is created.
  */
-extern void tk_ensure_topic_batch(TkRpc *rpc, TkWantedTopic *topics, int n, bool in_order);
+extern void tk_find_topic_batch(TkRpc *rpc, TkWantedTopic *topics, int n, bool in_order);
+extern void tk_create_topic_batch(TkRpc *rpc, TkWantedTopic *topics, int n, bool in_order);
 
 #endif							/* TK_TOPIC_BATCHES_H */

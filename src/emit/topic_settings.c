@@ -19,14 +19,22 @@
 
 static const TkKafkaWait patience = {10000, tk_is_interrupted};
 
-/* "error" must be librdkafka's, which stays if our own connections don't support the login. */
-static TkKafkaStatus
-survey_settings(TkTopicSurvey *topics, int n, TkKafkaError *error)
+TkRpc *
+tk_settings_rpc(void)
 {
 	static TkRpc *rpc = NULL;
 
 	if (rpc == NULL)
 		rpc = tk_rpc_create(tk_pipeline->conf, NULL);
+	return rpc;
+}
+
+/* "error" must be librdkafka's, which stays if our own connections don't support the login. */
+static TkKafkaStatus
+survey_settings(TkTopicSurvey *topics, int n, TkKafkaError *error)
+{
+	TkRpc	   *rpc = tk_settings_rpc();
+
 	if (rpc == NULL)
 		return error->status = TK_KAFKA_FATAL;
 	if (tk_survey_reading_config(rpc, topics, n, &patience, error) != TK_KAFKA_OK)

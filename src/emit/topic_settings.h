@@ -8,6 +8,10 @@
 #define TK_TOPIC_SETTINGS_H
 
 #include "kafka/client/kafka_producer.h"
+#include "kafka/wire/kafka_rpc.h"
+
+/* Returns our own connections for questions about settings, or NULL if they don't support the login. */
+extern TkRpc *tk_settings_rpc(void);
 
 /* As tk_topic_settings() */
 extern TkKafkaStatus tk_ask_topic_settings(const char *const *topics, int n, TkTopicSettings *settings,

@@ -14,6 +14,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "catalog/partition.h"
 #include "catalog/pg_publication.h"
 #include "miscadmin.h"
@@ -28,10 +29,10 @@
 #include "emit/skips.h"
 #include "emit/tag_holders.h"
 #include "emit/topic_batches.h"
+#include "emit/topic_creation.h"
 #include "emit/topic_settings.h"
 #include "emit/topics.h"
 #include "emit/warn.h"
-#include "kafka/client/progress_topic.h"
 #include "kafka/wire/kafka_survey.h"
 #include "protocol/control.h"
 #include "protocol/patience.h"
@@ -46,9 +47,11 @@
 #include "server/runtime/registry.h"
 #include "server/runtime/shared_topics.h"
 #include "server/table/sending.h"
+#include "server/table/table_topic.h"
 #include "sql/produce/allowed.h"
+#include "sql/warnings/compaction.h"
 
-/* How long a topic may take to be described or created. */
+/* How long a topic may take to be described. */
 #define TOPIC_PATIENCE_US INT64CONST(30000000)
 
 /* How long a start waits for Kafka's first answer, before the launcher's backoff takes over */
@@ -73,12 +76,8 @@
 #define LIMITS_PATIENCE_US INT64CONST(10000000)
 #define LIMITS_AT_A_TIME 200
 
-/*
- * For fewer topics a batch isn't worth its own connection.  A batch has at most so many partitions, or else one topic,
- * because a broker answers slowly while it creates them.
- */
+/* For fewer topics a batch isn't worth its own connection. */
 #define BATCH_MIN_TOPICS 8
-#define BATCH_MAX_PARTITIONS 300
 
 /* Headers and varints of a record are counted only if its key and value come so close to the limit. */
 #define MARGIN 2048
@@ -138,6 +137,7 @@ tk_topics_init(void)
 
 	client_limits.record = tk_producer_max_record(producer);
 	client_limits.queue = tk_producer_max_queue(producer);
+	client_limits.follows_topics = !tk_conf_has(tk_pipeline->conf, "message.max.bytes");
 	client_limits.counts_compressed = tk_conf_codec(tk_pipeline->conf) != NULL && tk_conf_compresses(tk_pipeline->conf);
 	control.keysize = TK_TOPIC_MAX + 1;
 	control.entrysize = sizeof(TkTopicRoute);
@@ -184,14 +184,27 @@ tk_batch_limit(const TkTopicRoute *route)
 	return client_limits.counts_compressed && !tk_wants_dead_letters() ? 0 : route->max_batch;
 }
 
+/* A record that only the broker can judge may cost a transaction, so it gets no more room than the topic is known to have. */
+size_t
+tk_record_limit(const TkTopicRoute *route)
+{
+	if (!client_limits.follows_topics || tk_batch_limit(route) > 0)
+		return client_limits.record;
+	return Min(client_limits.record, Max(route->max_batch, TK_USUAL_RECORD));
+}
+
+size_t
+tk_largest_record(const TkTopicRoute *route)
+{
+	return tk_batch_limit(route) > 0 ? Min(tk_batch_limit(route), client_limits.record) : tk_record_limit(route);
+}
+
 /* The topic was asked for its limits: precomputes the size up to which a record needs no closer look. */
 static void
 note_limit(TkTopicRoute *route)
 {
-	size_t		limit = Min(client_limits.record, client_limits.queue);
+	size_t		limit = Min(tk_largest_record(route), client_limits.queue);
 
-	if (tk_batch_limit(route) > 0)
-		limit = Min(limit, tk_batch_limit(route));
 	route->easy = limit > MARGIN ? limit - MARGIN : 0;
 }
 
@@ -262,28 +275,6 @@ count_partitions(const TkChangeId *id, const char *topic, int64 expected, const 
 	}
 }
 
-/* Returns false if Kafka refuses the topic. */
-static bool
-create_topic(const char *topic, TkTopicSpec *spec, const char *doing, TkKafkaError *error)
-{
-	int64		deadline = tk_now_us() + TOPIC_PATIENCE_US;
-	bool		progress = strcmp(topic, tk_pipeline->progress_topic) == 0;
-	TkKafkaStatus status;
-
-	do
-	{
-		status = tk_topic_create(tk_current_producer(), topic, spec, &tk_kafka_slice, error);
-		if (status != TK_KAFKA_OK && progress && tk_progress_topic_reduce(spec, error->code))
-			status = TK_KAFKA_RETRY;
-		else if (is_verdict(status, error))
-			status = TK_KAFKA_OK;
-	} while (tk_kafka_again(status, error, deadline, doing));
-	if (error->status != TK_KAFKA_OK)
-		return false;
-	ereport(LOG, (errmsg("pipeline \"%s\" created topic \"%s\"", NameStr(tk_pipeline->entry->name), topic)));
-	return true;
-}
-
 /* One broker is enough for the tool, and a hint has limited room. */
 char *
 tk_propose_topic_setting(const char *topic, const char *setting)
@@ -301,7 +292,7 @@ tk_propose_topic_setting(const char *topic, const char *setting)
 }
 
 static char *
-describe_refusal(const char *doing, const TkKafkaError *error, TkStateCause *cause)
+describe_refusal(const char *doing, const TkKafkaError *error, bool has_config, TkStateCause *cause)
 {
 	bool		denied = error->cause == TK_CAUSE_AUTHORIZATION;
 
@@ -309,7 +300,7 @@ describe_refusal(const char *doing, const TkKafkaError *error, TkStateCause *cau
 		tk_kafka_failed(doing, error);
 	if (denied)
 		*cause = TK_BECAUSE_ACL_MISSING;
-	else if (tk_is_invalid_config(error->code) && tk_pipeline->options->ntopic_configs > 0)
+	else if (tk_is_invalid_config(error->code) && has_config)
 		*cause = TK_BECAUSE_TOPIC_CONFIG_REFUSED;
 	else if (tk_is_invalid_partitions(error->code))
 		*cause = TK_BECAUSE_TOPIC_PARTITIONS_REFUSED;
@@ -317,13 +308,12 @@ describe_refusal(const char *doing, const TkKafkaError *error, TkStateCause *cau
 }
 
 /*
- * Makes sure that the topic exists.  If it can't be used, the pipeline stops; or,
- * with "cause", that is set, and the reason is returned (palloc'd).
- * *partitions: how many the topic has, 0 if it is new.  expected: see count_partitions().
+ * Looks for a topic.  If it can't be used, or is missing and must not be created, the pipeline stops; or, with "cause",
+ * that is set, and the reason is returned (palloc'd).
+ * *partitions: how many the topic has, 0 if it is missing.  expected: see count_partitions().
  */
 static char *
-ensure_topic(const TkChangeId *id, const char *topic, TkTopicSpec *spec, int expected, TkStateCause *cause,
-			 int *partitions)
+find_topic(const TkChangeId *id, const char *topic, int expected, TkStateCause *cause, int *partitions)
 {
 	TkKafkaError error;
 	char		doing[TK_TOPIC_MAX + 32];
@@ -332,18 +322,41 @@ ensure_topic(const TkChangeId *id, const char *topic, TkTopicSpec *spec, int exp
 		*cause = TK_BECAUSE_TOPIC_MISSING;
 	snprintf(doing, sizeof(doing), "looking for topic \"%s\"", topic);
 	if (!count_partitions(id, topic, expected, doing, partitions, &error))
-		return describe_refusal(doing, &error, cause);
-	if (*partitions > 0)
+		return describe_refusal(doing, &error, false, cause);
+	if (*partitions > 0 || tk_pipeline->options->create_topics)
 		return NULL;
-	if (!tk_pipeline->options->create_topics)
-	{
-		if (cause != NULL)
-			return psprintf("topic \"%s\" does not exist and create_topics is false", topic);
+	if (cause == NULL)
 		tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(TOPIC_MISSING),
 					   "topic \"%s\" does not exist and create_topics is false", topic);
-	}
+	return psprintf("topic \"%s\" does not exist and create_topics is false", topic);
+}
+
+/* A broker may not know a new topic yet when the worker asks for its settings, so the planned ones hold until then. */
+static void
+note_plan(TkTopicRoute *route, const TkTopicPlan *plan)
+{
+	if (plan->survey.exists)
+		return;
+	route->max_batch = (size_t) plan->survey.settings.max_batch;
+	route->planned_history = tk_planned_history(plan);
+	route->compacted = route->keeps_history = route->planned_history > 0;
+}
+
+/* Creates a topic.  A refusal is treated as in find_topic().  route: NULL for the progress topic. */
+static char *
+create_topic(const char *topic, TkTopicWish wish, TkTopicRoute *route, TkStateCause *cause)
+{
+	TkKafkaError error;
+	char		doing[TK_TOPIC_MAX + 32];
+	const TkTopicPlan *plan;
+
 	snprintf(doing, sizeof(doing), "creating topic \"%s\"", topic);
-	return create_topic(topic, spec, doing, &error) ? NULL : describe_refusal(doing, &error, cause);
+	plan = tk_create_topic(topic, wish, doing, &error);
+	if (plan == NULL)
+		return describe_refusal(doing, &error, wish.given.nconfigs > 0, cause);
+	if (route != NULL)
+		note_plan(route, plan);
+	return NULL;
 }
 
 /* Returns the route of a topic, which may not exist yet. */
@@ -359,6 +372,40 @@ route_entry(const char *topic)
 	if (!found)
 		memset((char *) route + sizeof(key), 0, sizeof(TkTopicRoute) - sizeof(key));
 	return route;
+}
+
+/* Some services accept a setting when they validate it, and cap or ignore it when they create the topic. */
+static void
+check_planned_history(TkTopicRoute *route, const TkTopicSettings *settings)
+{
+	if (route->planned_history > 0 && OidIsValid(route->user) && !tk_keeps_table(settings, route->planned_history))
+		tk_warn_later(TK_WARNING_TOPIC_EXPIRES, route->user,
+					  psprintf("Kafka has created topic \"%s\" with other settings than it had accepted, so the topic %s",
+							   route->to.topic,
+							   tk_records_expire(settings) ? "loses the rows that don't change within its retention" :
+							   "may be compacted before consumers have read each change"),
+					  psprintf("Run %s.",
+							   tk_propose_topic_setting(route->to.topic,
+														psprintf("cleanup.policy=compact,min.compaction.lag.ms="
+																 INT64_FORMAT, route->planned_history))));
+	route->planned_history = 0;
+}
+
+void
+tk_note_cleanup(TkTopicRoute *route, const TkTopicSettings *settings)
+{
+	if (settings->cleanup == TK_CLEANUP_UNKNOWN)
+		return;
+	route->compacted = settings->cleanup == TK_CLEANUP_COMPACT;
+	route->keeps_history = tk_keeps_table(settings, 1);
+	check_planned_history(route, settings);
+}
+
+/* Kafka doesn't tell who has created a topic, so its settings and the options do.  That also holds for a successor. */
+bool
+tk_is_compacted_by_default(const TkTopicRoute *route, Oid relid)
+{
+	return route->keeps_history && tk_options_allow_compaction(tk_pipeline->options, tk_table_entry(relid));
 }
 
 /*
@@ -392,10 +439,11 @@ ask_limits(TkTopicRoute **asked, int n)
 		static bool said = false;
 
 		asked[i]->asked = true;
-		asked[i]->max_batch = (size_t) limits[i].max_batch;
-		asked[i]->compacted = limits[i].cleanup == TK_CLEANUP_COMPACT;
+		if (limits[i].max_batch > 0)
+			asked[i]->max_batch = (size_t) limits[i].max_batch;
+		tk_note_cleanup(asked[i], &limits[i]);
 		note_limit(asked[i]);
-		if (status != TK_KAFKA_OK || limits[i].max_batch > 0 || said)
+		if (status != TK_KAFKA_OK || asked[i]->max_batch > 0 || said)
 			continue;
 		said = true;
 		ereport(LOG,
@@ -492,38 +540,42 @@ note_problem(TkTopicRoute *route, char *problem)
 		pfree(problem);
 }
 
-/* Dead letters may lack a key, or have that of another one.  So compaction would refuse or lose them. */
-static const TkKafkaProperty *
-configs_of_topic(const char *topic)
+/* Among the tables that share a topic, the first with options for its creation decides.  Needs a transaction. */
+static TkTopicWish
+wish_for_table_route(const TkTopicRoute *route)
 {
-	const TkKafkaProperty *given = tk_pipeline->options->topic_configs;
-	int			n = tk_pipeline->options->ntopic_configs;
-	TkKafkaProperty *configs;
+	const ChosenTopic *chosen = hash_search(chosen_topics, route->to.topic, HASH_FIND, NULL);
+	Oid			creator = route->user;
+	bool		is_shared = false;
 
-	if (n == 0 || strcmp(topic, tk_own_topic(&tk_pipeline->definition->routing.naming, "dead_letter")) != 0)
-		return given;
-	configs = palloc(n * sizeof(TkKafkaProperty));
-	for (int i = 0; i < n; i++)
+	for (int i = chosen != NULL ? list_length(chosen->tables) - 1 : -1; i >= 0; i--)
 	{
-		configs[i] = given[i];
-		if (strcmp(given[i].name, "cleanup.policy") == 0)
-			configs[i].value = "delete";
+		Oid			other = list_nth_oid(chosen->tables, i);
+
+		is_shared |= other != route->user;
+		if (tk_has_topic_options(tk_table_entry(other)))
+			creator = other;
 	}
-	return configs;
+	return tk_wish_for_table_topic(tk_make_sent_table(tk_pipeline->definition, creator, tk_table_entry(creator)), is_shared);
 }
 
-static TkTopicSpec
-make_spec(const char *topic)
+/* While a transaction is decoded, this goes by the catalog at the time of the change. */
+static TkTopicWish
+wish_for_route(const TkTopicRoute *route)
 {
-	TkTopicSpec spec = {0};
+	MemoryContext caller = CurrentMemoryContext;
+	TkTopicWish wish;
 
-	spec.partitions = tk_pipeline->options->topic_partitions;
-	if (tk_pipeline->watermark_topic != NULL && strcmp(topic, tk_pipeline->watermark_topic) == 0)
-		spec.partitions = 1;
-	spec.replication_factor = tk_pipeline->options->topic_replication_factor;
-	spec.nconfigs = tk_pipeline->options->ntopic_configs;
-	spec.configs = configs_of_topic(topic);
-	return spec;
+	if (!OidIsValid(route->user))
+		return tk_wish_for_topic(tk_pipeline->definition, tk_pipeline->options, route->to.topic);
+	if (IsTransactionState())
+		return wish_for_table_route(route);
+	tk_transaction_begin();
+	MemoryContextSwitchTo(caller);
+	wish = wish_for_table_route(route);
+	tk_transaction_commit();
+	MemoryContextSwitchTo(caller);
+	return wish;
 }
 
 static void
@@ -538,7 +590,7 @@ note_existence(TkTopicRoute *route)
 static void
 ensure_route(const TkChangeId *id, TkTopicRoute *route, bool forgiving)
 {
-	TkTopicSpec spec;
+	TkStateCause *cause = forgiving ? &route->cause : NULL;
 	bool		expected;
 
 	if (route->exists || (forgiving && route->problem != NULL && answer_holds(id, &route->problem_asked)))
@@ -547,9 +599,9 @@ ensure_route(const TkChangeId *id, TkTopicRoute *route, bool forgiving)
 	/* A topic's absence is doubted when it is news, and would make dead letters. */
 	expected = route->problem == NULL && !tk_pipeline->options->create_topics && tk_wants_dead_letters();
 	note_asking(&route->problem_asked);
-	spec = make_spec(route->to.topic);
-	note_problem(route, ensure_topic(id, route->to.topic, &spec, expected ? 1 : 0, forgiving ? &route->cause : NULL,
-									 &route->to.partitions));
+	note_problem(route, find_topic(id, route->to.topic, expected ? 1 : 0, cause, &route->to.partitions));
+	if (route->problem == NULL && route->to.partitions == 0)
+		note_problem(route, create_topic(route->to.topic, wish_for_route(route), route, cause));
 	if (route->problem != NULL)
 		return;
 	note_existence(route);
@@ -709,13 +761,60 @@ tk_has_partition(const TkChangeId *id, TkTopicRoute *route, int partition)
 	return true;
 }
 
-void
-tk_order_topic(const char *topic)
+/*
+ * Returns the plan for the topic of a table that has joined, or NULL if that topic must not be ordered.  Migrations often
+ * add the key in a later transaction, so a table without one gets its topic with its first row.
+ */
+static TkTopicPlan *
+plan_ordered_topic(Oid relid, const List *earlier)
 {
-	TkTopicSpec spec = make_spec(topic);
+	const TkSentTable *table = tk_make_sent_table(tk_pipeline->definition, relid, tk_table_entry(relid));
+	TkTopicRoute route = {.user = relid};
+	char	   *topic = tk_topic_of_table(table->d, relid, table->entry);
+	const ListCell *lc;
 
-	tk_topic_order(tk_current_producer(), topic, &spec);
-	tk_note_own_topic(tk_pipeline->entry, tk_pipeline->conf, topic);
+	if (topic[0] == '\0' || tk_existing_route(topic) != NULL ||
+		(tk_options_allow_compaction(table->options, table->entry) && tk_lacks_key(table)))
+		return NULL;
+	foreach(lc, earlier)
+	{
+		if (tk_compare_topics(((const TkTopicPlan *) lfirst(lc))->survey.topic, topic) == 0)
+			return NULL;
+	}
+	strlcpy(route.to.topic, topic, sizeof(route.to.topic));
+	return tk_begin_topic_plan(topic, wish_for_table_route(&route));
+}
+
+void
+tk_order_table_topics(const List *relids)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	MemoryContext planning = AllocSetContextCreate(caller, "transactional_kafka topic plans", ALLOCSET_DEFAULT_SIZES);
+	List	   *plans = NIL;
+	const ListCell *lc;
+
+	tk_transaction_begin();
+	MemoryContextSwitchTo(planning);
+	foreach(lc, relids)
+	{
+		TkTopicPlan *plan = plan_ordered_topic(lfirst_oid(lc), plans);
+
+		if (plan != NULL)
+			plans = lappend(plans, plan);
+	}
+	tk_transaction_commit();
+	MemoryContextSwitchTo(planning);
+	tk_order_planned_topics(plans);
+	foreach(lc, plans)
+	{
+		const TkTopicPlan *plan = lfirst(lc);
+
+		if (tk_planned_history(plan) > 0)
+			note_plan(route_entry(plan->survey.topic), plan);
+		tk_note_own_topic(tk_pipeline->entry, tk_pipeline->conf, plan->survey.topic);
+	}
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(planning);
 }
 
 bool
@@ -895,6 +994,7 @@ try_to_claim(Oid relid, const char *schema, const char *table, TkTableTrouble *t
 		hand_over(route, relid, schema, table);
 	else if (given_topic(relid) == NULL)
 		note_chosen_topic(name.topic, relid);
+	route->user = relid;
 	return route;
 }
 
@@ -974,6 +1074,8 @@ tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char *
 							tk_to_utf8(tk_qualified_name(relid)), topic);
 		return NULL;
 	}
+	if (!route->exists)
+		route->user = relid;
 	*problem = ensure_chosen_route(id, route);
 	if (*problem == NULL)
 		route->outbox = relid;
@@ -998,39 +1100,63 @@ judge_trouble(const TkTableName *table, const TkTableTrouble *trouble)
 			 errhint("%s", tk_shown(tk_make_hint(tk_pipeline->name, trouble->diagnosis)))));
 }
 
+/* Begins the plans of the missing topics, in the current memory context.  batch: their routes, in the same order. */
+static void
+plan_missing_topics(const List *batch, TkWantedTopic *topics)
+{
+	MemoryContext caller = CurrentMemoryContext;
+
+	tk_transaction_begin();
+	MemoryContextSwitchTo(caller);
+	for (int i = 0; i < list_length(batch); i++)
+	{
+		if (topics[i].missing)
+			topics[i].plan = tk_begin_topic_plan(topics[i].name, wish_for_route(list_nth(batch, i)));
+	}
+	tk_transaction_commit();
+	MemoryContextSwitchTo(caller);
+}
+
 /* Asks about the next routes from "first" on together.  Returns the index after the last of them. */
 static int
 ensure_route_batch(TkRpc *rpc, const List *theirs, int first)
 {
-	int			partitions = Max(tk_pipeline->options->topic_partitions, 1);
-	int			most = Max(Min(BATCH_MAX_PARTITIONS / partitions, TK_TOPIC_BATCH_MAX), 1);
+	MemoryContext planning = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka topic plans",
+												   ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(planning);
 	TkWantedTopic topics[TK_TOPIC_BATCH_MAX] = {0};
 	List	   *batch = NIL;
 	int			next = first;
-	ListCell   *lc;
 
-	for (; next < list_length(theirs) && list_length(batch) < most; next++)
+	for (; next < list_length(theirs) && list_length(batch) < TK_TOPIC_BATCH_MAX; next++)
 	{
 		TkTopicRoute *route = list_nth(theirs, next);
 
 		if (route == NULL || route->exists || route->problem != NULL || list_member_ptr(batch, route))
 			continue;
 		topics[list_length(batch)].name = route->to.topic;
-		topics[list_length(batch)].spec = make_spec(route->to.topic);
 		batch = lappend(batch, route);
 	}
 	if (batch != NIL)
-		tk_ensure_topic_batch(rpc, topics, list_length(batch), !tk_wants_dead_letters());
-	foreach(lc, batch)
+		tk_find_topic_batch(rpc, topics, list_length(batch), !tk_wants_dead_letters());
+	if (batch != NIL && tk_pipeline->options->create_topics)
 	{
-		TkTopicRoute *route = lfirst(lc);
+		plan_missing_topics(batch, topics);
+		tk_create_topic_batch(rpc, topics, list_length(batch), !tk_wants_dead_letters());
+	}
+	MemoryContextSwitchTo(caller);
+	for (int i = 0; i < list_length(batch); i++)
+	{
+		TkTopicRoute *route = list_nth(batch, i);
 
-		if (!topics[foreach_current_index(lc)].ready)
+		if (!topics[i].ready)
 			continue;
-		route->to.partitions = topics[foreach_current_index(lc)].partitions;
+		if (topics[i].plan != NULL)
+			note_plan(route, topics[i].plan);
+		route->to.partitions = topics[i].partitions;
 		note_existence(route);
 	}
-	list_free(batch);
+	MemoryContextDelete(planning);
 	return next;
 }
 
@@ -1120,12 +1246,12 @@ tk_ensure_progress_topic(void)
 						  "looking for the progress topic"));
 	if (partitions == 0)
 	{
-		TkTopicSpec spec = tk_progress_topic_spec(p->options->topic_replication_factor);
-
 		/* If the topic was used before, step 4 judges what its absence means. */
 		if (p->remembered.started && !p->accepting)
 			return;
-		(void) ensure_topic(NULL, p->progress_topic, &spec, 0, NULL, &partitions);
+		(void) find_topic(NULL, p->progress_topic, 0, NULL, &partitions);
+		if (partitions == 0)
+			(void) create_topic(p->progress_topic, tk_wish_for_progress_topic(p->options), NULL, NULL);
 		tk_claim_progress_topic(p->entry, p->progress_topic);
 		return;
 	}

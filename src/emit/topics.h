@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "emit/stop.h"
+#include "kafka/kafka_settings.h"
 #include "protocol/append.h"
 #include "server/catalog/catalog.h"
 
@@ -33,9 +34,12 @@ typedef struct TkTopicRoute
 	Oid			table;			/* the table that has the topic by its name; Invalid: none yet */
 	uint32		table_name;		/* a hash of that name */
 	Oid			outbox;			/* an outbox whose records go there; Invalid: none yet */
+	Oid			user;			/* the last table or outbox that has asked for it; Invalid: none */
 	bool		asked;			/* Kafka was asked for the topic's limits */
 	size_t		max_batch;		/* its max.message.bytes; 0: not known */
 	bool		compacted;		/* it takes no record without a key; false also if that is not known */
+	bool		keeps_history;	/* it is compacted as a pipeline does that: with a least lag, and no retention */
+	int64		planned_history;	/* the lag that we have asked for, until Kafka has confirmed it; or 0 */
 	size_t		easy;			/* a record whose key and value are smaller is not too large */
 } TkTopicRoute;
 
@@ -45,8 +49,14 @@ extern void tk_topics_init(void);
 /* To be called for an entry that is loaded later, or NULL. */
 extern void tk_note_given_topic(const TkTableEntry *entry);
 
-/* Asks Kafka to create a topic, and doesn't wait for the answer. */
-extern void tk_order_topic(const char *topic);
+/* Asks Kafka to create the topics of these tables (OIDs), and doesn't wait for that.  Call it outside of transactions. */
+extern void tk_order_table_topics(const List *relids);
+
+/* Takes the cleanup.policy from Kafka's answer about the topic, if the answer has one. */
+extern void tk_note_cleanup(TkTopicRoute *route, const TkTopicSettings *settings);
+
+/* Is the table's topic compacted by a pipeline's choice, and not by the user's? */
+extern bool tk_is_compacted_by_default(const TkTopicRoute *route, Oid relid);
 
 /* Asks Kafka about a topic that has existed. */
 extern bool tk_is_topic_deleted(const char *topic);
@@ -56,6 +66,7 @@ typedef struct TkClientLimits
 {
 	size_t		record;
 	size_t		queue;
+	bool		follows_topics; /* the user has not set message.max.bytes */
 	bool		counts_compressed;	/* the user has chosen a codec, so a record's compressed size counts */
 } TkClientLimits;
 
@@ -63,6 +74,12 @@ extern const TkClientLimits *const tk_client_limits;
 
 /* Returns how large a batch of the topic may be; 0: that is not known, or only the broker can tell. */
 extern size_t tk_batch_limit(const TkTopicRoute *route);
+
+/* Returns the size above which a record is not given to the producer, whatever tk_batch_limit() says. */
+extern size_t tk_record_limit(const TkTopicRoute *route);
+
+/* Returns the lower of these two limits. */
+extern size_t tk_largest_record(const TkTopicRoute *route);
 
 /* Asks Kafka whether the topic's limit was raised, if that would let larger records pass. */
 extern void tk_look_for_higher_limit(TkTopicRoute *route);

@@ -191,3 +191,23 @@ tk_is_invalid_partitions(int code)
 {
 	return code == RD_KAFKA_RESP_ERR_INVALID_PARTITIONS;
 }
+
+bool
+tk_is_invalid_replicas(int code)
+{
+	return code == RD_KAFKA_RESP_ERR_INVALID_REPLICATION_FACTOR;
+}
+
+bool
+tk_is_policy_violation(int code)
+{
+	return code == RD_KAFKA_RESP_ERR_POLICY_VIOLATION;
+}
+
+/* MSK Serverless answers INVALID_REQUEST beyond its limit of compacted partitions. */
+bool
+tk_may_refuse_setting(int code)
+{
+	return tk_is_policy_violation(code) || tk_is_invalid_config(code) || tk_is_invalid_replicas(code) ||
+		code == RD_KAFKA_RESP_ERR_INVALID_REQUEST;
+}

@@ -101,5 +101,10 @@ extern const char *tk_producer_needs(int code);
 /* Does Kafka refuse to create a topic because of one of its settings, or because of its number of partitions? */
 extern bool tk_is_invalid_config(int code);
 extern bool tk_is_invalid_partitions(int code);
+extern bool tk_is_invalid_replicas(int code);
+extern bool tk_is_policy_violation(int code);
+
+/* Might CreateTopics succeed without some of the topic's settings, or with other replicas? */
+extern bool tk_may_refuse_setting(int code);
 
 #endif							/* TK_KAFKA_RESULT_H */

@@ -156,7 +156,7 @@ tk_read_confluent_cloud(TkConnector *c)
 	rename_setting(c, "cleanup.policy", "topic.creation.default.cleanup.policy");
 	rename_setting(c, "topic.creation.topic_prefix_match.partitions", "topic.creation.default.partitions");
 	assume_default(c, &assumed, "topic.creation.default.partitions", "1");
-	assume_default(c, &assumed, "topic.creation.default.max.message.bytes", "8388608");
+	assume_default(c, &assumed, "topic.creation.default.max.message.bytes", TK_CLOUD_RECORD_BYTES);
 	assume_default(c, &assumed, "after.state.only", is_v1 ? "true" : "false");
 	if (tk_take_bool(c, "after.state.only", is_v1))
 		add_unwrapping(c, &assumed);

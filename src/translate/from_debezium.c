@@ -40,6 +40,7 @@ translate_config(const char *config, const char *server, const char *version)
 	tk_choose_keys(&c);
 	tk_translate_transforms(&c);
 	tk_translate_topic_creation(&c);
+	tk_translate_record_size(&c, server);
 	tk_translate_columns(&c);
 	tk_translate_converters(&c);
 	tk_translate_selection(&c);

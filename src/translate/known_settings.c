@@ -118,7 +118,7 @@ static const TkSettingRule producer_rules[] = {
 	{"interceptor.classes", "", "an interceptor may change records"},
 	{"key.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer", "keys would have other bytes"},
 	{"value.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer", "values would have other bytes"},
-	{"max.request.size", NULL, "the server's option message.max.bytes limits the size of a record"},
+	{"max.request.size", NULL, "a record may be as large as its topic allows"},
 	{"compression.*", NULL, "the server's option compression.type says how batches are compressed"},
 	{"bootstrap.* security.* sasl.* ssl.* client.* socket.* metadata.* reconnect.* connections.max.idle.ms "
 	"send.buffer.bytes receive.buffer.bytes request.timeout.ms", NULL, CLIENT},

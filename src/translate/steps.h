@@ -59,6 +59,12 @@ extern void tk_judge_unread_names(TkConnector *c);
 /* unknown_names.c: outside of Confluent Cloud passes over those that are still unknown, if that is safe */
 extern void tk_judge_unknown_names(TkConnector *c);
 
+/* confluent_cloud.c: the limit that Confluent's template gives to the producer and to new topics */
+#define TK_CLOUD_RECORD_BYTES "8388608"
+
+/* record_size.c: adds the statements by which the foreign server takes the connector's largest records */
+extern void tk_translate_record_size(TkConnector *c, const char *server);
+
 /* script.c: raises an error that names all refused settings, if there are any */
 extern void tk_report_refusals(const TkConnector *c);
 

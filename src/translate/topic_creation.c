@@ -96,6 +96,9 @@ tk_translate_topic_creation(TkConnector *c)
 							  "alike; create these topics, and remove it");
 	}
 	c->options = list_concat(earlier, c->options);
+
+	/* A connector's topics have the brokers' policy, unless a setting gives them another. */
+	tk_add_option(c, NULL, "compact_topics", "false");
 	if (tk_take_list(c, GROUPS) != NIL)
 		tk_add_note(c, "Later topics get the same settings as today's, whatever their group in " GROUPS " is.");
 }

@@ -42,8 +42,8 @@
 /* The rows of tables that have left are deleted at most so often. */
 #define FORGET_US TK_PAUSE(INT64CONST(10000000))
 
-/* The topics of tables that have joined, until the worker has ordered them; in the pipeline's memory context */
-static List *new_topics = NIL;
+/* The OIDs of tables that have joined, until the worker has ordered their topics; in the pipeline's memory context */
+static List *joined = NIL;
 
 /* Deleting a row takes two passes of tk_forget_dropped_tables(). */
 static int	passes_left = 0;
@@ -85,6 +85,17 @@ restart_if_deleted(const List *topics)
 }
 
 static void
+note_joined(const List *sent)
+{
+	MemoryContext caller = MemoryContextSwitchTo(tk_pipeline->context);
+	const ListCell *lc;
+
+	foreach(lc, sent)
+		joined = lappend_oid(joined, ((const TkSentTable *) lfirst(lc))->relid);
+	MemoryContextSwitchTo(caller);
+}
+
+static void
 load_edits(void)
 {
 	List	   *changed;
@@ -104,13 +115,13 @@ load_edits(void)
 	tk_count_loaded_entries(list_length(changed));
 	sent = tk_find_sent_tables(tk_pipeline->definition, tk_tables_below(changed));
 	topics = list_topics(sent);
+	note_joined(sent);
 	tk_note_joined_tables(sent);
 	(void) tk_catalog_commit();
 
 	restart_if_deleted(topics);
 	tk_look_at_joined_topics();
-	new_topics = list_concat(new_topics, topics);
-	list_free(topics);
+	list_free_deep(topics);
 	passes_left = 2;
 }
 
@@ -166,21 +177,18 @@ tk_prepare_for_commit(TransactionId xid)
 }
 
 /*
- * Consumers may subscribe to the topic of a table that is still empty.  The stream doesn't wait for these requests.  If
+ * Consumers may subscribe to the topic of a table that is still empty.  The stream doesn't wait for its creation.  If
  * a request fails, the worker tries again at the table's first row, and reports the reason then.
  */
 static void
 order_new_topics(void)
 {
-	ListCell   *lc;
+	List	   *relids = joined;
 
-	foreach(lc, new_topics)
-	{
-		if (tk_pipeline->options->create_topics && tk_existing_route(lfirst(lc)) == NULL)
-			tk_order_topic(lfirst(lc));
-	}
-	list_free_deep(new_topics);
-	new_topics = NIL;
+	joined = NIL;
+	if (relids != NIL && tk_pipeline->options->create_topics)
+		tk_order_table_topics(relids);
+	list_free(relids);
 }
 
 /* No start sends a transaction from before the slot's position, so nobody needs the options of that time any more. */

@@ -206,8 +206,7 @@ note_cleanup(WrittenTopic *topic, const TkTopicId *answer)
 static void
 update_route(TkTopicRoute *route, const TkTopicId *answer)
 {
-	if (answer->settings.cleanup != TK_CLEANUP_UNKNOWN)
-		route->compacted = answer->settings.cleanup == TK_CLEANUP_COMPACT;
+	tk_note_cleanup(route, &answer->settings);
 	if (route->max_batch == 0 || (size_t) answer->settings.max_batch <= route->max_batch)
 		return;
 	ereport(LOG,

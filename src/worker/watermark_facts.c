@@ -73,7 +73,7 @@ size_t
 tk_watermark_limit(void)
 {
 	const TkTopicRoute *route = tk_existing_route(tk_pipeline->watermark_topic);
-	size_t		limit = Min(tk_client_limits->record, tk_client_limits->queue);
+	size_t		limit = Min(tk_record_limit(route), tk_client_limits->queue);
 
 	if (route->max_batch > 0)
 		limit = Min(limit, route->max_batch);

@@ -8,7 +8,7 @@ from rule_model import CLEAR, MASKS, PERSONAL, UNSENT
 from rule_tables import Refused, Writer
 from tables import list_names
 
-TOO_LARGE = "repeat('-', 1100000)"
+TOO_LARGE = "repeat('-', 8400000)"
 
 
 def tell(scenario):

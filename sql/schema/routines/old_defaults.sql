@@ -32,6 +32,7 @@ BEGIN
 		('auto_delete', '[]', NOT is_relay AND coalesce(given ->> 'auto_repair' = 'all', NOT by_sql)),
 		('follow', '"table"', by_sql),
 		('resend_history', 'true', by_sql),
+		('compact_topics', 'false', NOT is_relay),
 		('children', 'false', has_earlier),
 		('generated_columns', 'false', has_earlier),
 		('set_replica_identity', 'false', has_earlier AND NOT earlier @> '{"options": {"set_replica_identity": true}}'),

@@ -190,6 +190,7 @@ struct TkProducer
 static const TkDefault producer_defaults[] = {
 	{"queue.buffering.max.messages", "100000", NULL},
 	{"queue.buffering.max.kbytes", QUEUE_KBYTES, NULL},
+	{"message.max.bytes", "64000000", NULL},	/* it fits the queue; the caller goes by each topic's limit */
 	{"topic.metadata.propagation.max.ms", "10000", NULL},
 	{"compression.codec", TK_DEFAULT_CODEC, "compression.type"},
 };
@@ -591,6 +592,16 @@ make_room(rd_kafka_conf_t *conf, const TkKafkaConf *user, TkKafkaError *error)
 	return true;
 }
 
+/* message.max.bytes limits batches too.  Our default for it is meant for single records, so batches keep the usual limit. */
+static bool
+limit_batches(rd_kafka_conf_t *conf, const TkKafkaConf *user, TkKafkaError *error)
+{
+	const char *batch_size = tk_conf_value(user, "batch.size");
+
+	return tk_conf_has(user, "message.max.bytes") || batch_size == NULL || strtol(batch_size, NULL, 0) <= TK_USUAL_RECORD ||
+		tk_conf_set_int(conf, "batch.size", TK_USUAL_RECORD, error);
+}
+
 /*
  * librdkafka sends nothing more to a partition while a batch is on its way there.  If a record waits longer than
  * linger.ms for that reason, the broker's thread spins until the answer comes.  So linger.ms is longer than a
@@ -693,6 +704,7 @@ tk_producer_create(const TkKafkaConf *user, const char *transactional_id, int tr
 	if (!tk_conf_defaults(conf, producer_defaults, sizeof(producer_defaults) / sizeof(producer_defaults[0]),
 						  user, error) ||
 		!make_room(conf, user, error) ||
+		!limit_batches(conf, user, error) ||
 		!set_linger(conf, user, error) ||
 		!tk_conf_set_int(conf, "socket.timeout.ms", request_timeout, error) ||
 		!tk_conf_set(conf, "transactional.id", transactional_id, error) ||

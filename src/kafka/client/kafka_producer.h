@@ -111,6 +111,9 @@ extern TkKafkaStatus tk_producer_send_batch(TkProducer *p, TkProducerTopic *topi
 extern bool tk_producer_is_ahead(const TkProducer *p);
 extern void tk_producer_await_broker(TkProducer *p);
 
+/* librdkafka's default for message.max.bytes.  Without that property a producer takes far larger records. */
+#define TK_USUAL_RECORD 1000000
+
 /* The handle's limits: message.max.bytes, the queue's size in bytes, and batch.size */
 extern size_t tk_producer_max_record(const TkProducer *p);
 extern size_t tk_producer_max_queue(const TkProducer *p);

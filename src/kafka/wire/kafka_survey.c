@@ -630,6 +630,7 @@ read_creations(TkAnswer *answer, void *asked)
 			topic->partitions = partitions > 0 ? partitions : topic->spec.partitions;
 			topic->settings = settings;
 		}
+		topic->exists |= code == RD_KAFKA_RESP_ERR_TOPIC_ALREADY_EXISTS;
 		topic->may_create = !is_denied(code);
 		topic->refusal[0] = '\0';
 		topic->refusal_code = 0;

@@ -72,7 +72,7 @@ typedef struct TkTopicSurvey
 	const char *topic;			/* these two are the caller's */
 	TkTopicSpec spec;
 
-	bool		exists;			/* false also if we may not write */
+	bool		exists;			/* false also if we may neither write nor create */
 	bool		may_write;
 	bool		may_create;
 	bool		may_read;

@@ -523,6 +523,12 @@ has_old_key(const TkChange *change)
 	return change->relation->nkeys > 0;
 }
 
+bool
+tk_has_old_key(const TkChange *change)
+{
+	return has_old_key(change);
+}
+
 TkSpan
 tk_append_old_key(const TkRowPlan *plan, const TkChange *change, TkBuffer *out)
 {

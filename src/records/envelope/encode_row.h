@@ -219,6 +219,7 @@ tk_span_since(const TkBuffer *out, size_t start)
  */
 extern TkSpan tk_append_new_key(const TkRowPlan *plan, const TkChange *change, TkBuffer *out);
 extern TkSpan tk_append_old_key(const TkRowPlan *plan, const TkChange *change, TkBuffer *out);
+extern bool tk_has_old_key(const TkChange *change);
 
 /*
  * Returns the key as headers have it, which is always JSON.  "key" is the

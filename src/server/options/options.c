@@ -165,6 +165,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"default_key", OPTION_WORD, PIPELINE(routing.primary_key), false, {{"identity", false}, {"primary_key", true}}},
 	{"partitions", OPTION_WORD, PIPELINE(routing.leaves), false, {{"root", false}, {"leaf", true}}},
 	{"create_topics", OPTION_BOOL, PIPELINE(create_topics), true},
+	{"compact_topics", OPTION_BOOL, PIPELINE(compact_topics), true},
 	{"topic_partitions", OPTION_INT, PIPELINE(topic_partitions), -1, RANGE(1, TK_PARTITIONS_MAX)},
 	{"topic_replication_factor", OPTION_INT, PIPELINE(topic_replication_factor), -1, RANGE(1, 1000)},
 	{"topic_config", OPTION_CONFIGS, PIPELINE(topic_configs),
@@ -208,6 +209,8 @@ static const OptionSpec table_specs[] = {
 	{"children", OPTION_BOOL, TABLE(children), false},
 	{"ignore_warnings", OPTION_WARNINGS, TABLE(ignored_warnings)},
 	{"auto_delete", OPTION_FLAGS, TABLE(auto_delete), 0, LOSSES},
+	{"topic_partitions", OPTION_INT, TABLE(topic_partitions), -1, RANGE(1, TK_PARTITIONS_MAX)},
+	{"topic_config", OPTION_CONFIGS, TABLE(topic_configs),.second_offset = offsetof(TkTableOptions, ntopic_configs)},
 	{0}
 };
 

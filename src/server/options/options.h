@@ -154,6 +154,7 @@ typedef struct TkPipelineOptions
 	bool		children;		/* a child on which nothing else decides is sent as its parent: see children.h */
 	TkRouting	routing;		/* as it was set; TkDefinition has it with the defaults */
 	bool		create_topics;
+	bool		compact_topics; /* a new topic of a table keeps the last record of each key */
 	int			topic_partitions;	/* -1: the broker's default */
 	int			topic_replication_factor;	/* -1: likewise */
 	int			ntopic_configs;
@@ -185,6 +186,9 @@ typedef struct TkTableOptions
 	TkRenames	renames;		/* UTF-8; none: those of the pipeline */
 	uint64		ignored_warnings;	/* TK_WARNING_BIT()s */
 	int			auto_delete;	/* TkKeyLoss bits after which auto_repair may delete keys */
+	int			topic_partitions;	/* 0 or less: that of the pipeline */
+	int			ntopic_configs;
+	TkKafkaProperty *topic_configs; /* these come before the pipeline's */
 	List	   *misreadings;	/* of TkMisreading: values that don't mean what they say */
 } TkTableOptions;
 

@@ -265,14 +265,12 @@ find_uncompacted_table(const OptionUse *use)
 {
 	ListCell   *lc;
 
-	if (!tk_creates_compacted_topics(use->options))
-		return NULL;
 	foreach(lc, use->pipeline->tables)
 	{
 		const TkPlannedTable *table = (const TkPlannedTable *) lfirst(lc);
 
 		if (table->topic != NULL && table->topic->exists && table->topic->cleanup == TK_CLEANUP_DELETE &&
-			sends_changes(table->sent) && !tk_lacks_key(table->sent))
+			tk_asks_for_compaction(table->sent) && sends_changes(table->sent) && !tk_lacks_key(table->sent))
 			return table;
 	}
 	return NULL;
@@ -435,6 +433,7 @@ static const IdleRule pipeline_rules[] = {
 	{"confluent_decimal", NO_EFFECT("the format is not protobuf"),.applies = is_not_protobuf},
 	{"schema_names", NO_EFFECT("records have no schemas"),.applies = has_no_schemas},
 	{"column_types", NO_EFFECT("records have no schemas with parameters"),.applies = has_no_parameters},
+	{"compact_topics", NO_CREATION},
 	{"topic_partitions", NO_CREATION},
 	{"topic_replication_factor", NO_CREATION},
 	{"topic_config", NO_CREATION},

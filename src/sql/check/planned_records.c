@@ -36,6 +36,7 @@ typedef struct RecordTrial
 	Oid			unlogging;		/* a leaf whose deletes have no key; invalid: there is none */
 	const char *problem;		/* NULL: all its records can be sent */
 	const char *hint;
+	bool		lacks_key;
 } RecordTrial;
 
 /* The option topic_config doesn't apply to a topic that exists. */
@@ -207,6 +208,7 @@ try_records(void *arg)
 	{
 		if (lfirst(lc) == NIL && is_compacted(trial->table))
 		{
+			trial->lacks_key = true;
 			trial->problem = trial->table->topic->exists ? "it has no key, and its topic is compacted" :
 				"it has no key, and the option topic_config asks for compaction";
 			trial->hint = psprintf("A compacted topic takes no record without a key: "
@@ -220,6 +222,7 @@ try_records(void *arg)
 	}
 	if (OidIsValid(trial->unlogging) && is_compacted(trial->table))
 	{
+		trial->lacks_key = true;
 		trial->problem = psprintf("rows that are deleted from %s have no key, and its topic is compacted",
 								  tk_qualified_name(trial->unlogging));
 		trial->hint = psprintf("Choose a unique index that has all columns of the key: "
@@ -243,6 +246,8 @@ report_unsendable_rows(const TkPlannedPipeline *pipeline, const TkPlannedTable *
 
 	(void) tk_try_subtransaction(try_records, &trial);
 	MemoryContextSwitchTo(caller);
+	if (trial.lacks_key && table->topic->exists)
+		consequence = tk_describe_keyless_rows(table->sent);
 	if (trial.problem != NULL)
 		tk_report_table_warning(pipeline, table,
 								psprintf("%s. %s", trial.problem, consequence), pstrdup(trial.hint));

@@ -27,7 +27,6 @@
 #include "utils/guc.h"
 #include "utils/rel.h"
 
-#include "kafka/client/progress_topic.h"
 #include "kafka/schemas/schema_registry.h"
 #include "kafka/wire/kafka_markers.h"
 #include "kafka/wire/kafka_survey.h"
@@ -55,12 +54,12 @@
 #include "sql/check/planned_keys.h"
 #include "sql/check/planned_records.h"
 #include "sql/check/planned_tables.h"
+#include "sql/check/planned_topics.h"
 #include "sql/check/survey.h"
 #include "sql/masks/masked.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/table_rules.h"
 #include "sql/takeover/start_point.h"
-#include "sql/warnings/compaction.h"
 
 PG_FUNCTION_INFO_V1(tk_check);
 
@@ -561,33 +560,22 @@ need_acl(StringInfo names, StringInfo command, const char *operation)
 	appendStringInfo(command, " --operation %s", operation);
 }
 
-static TkTopicSpec
-make_topic_spec(const TkPipelineOptions *options)
-{
-	TkTopicSpec spec = {
-		.partitions = options->topic_partitions,.replication_factor = options->topic_replication_factor,
-		.nconfigs = options->ntopic_configs,.configs = options->topic_configs
-	};
-
-	return spec;
-}
-
 /* Would Kafka create the topic of a future table?  The request only validates.  A failure gives no row. */
 static void
 look_at_topic_options(Survey *s)
 {
-	TkTopicSurvey topic = {
-		.topic = tk_own_topic(&s->plan.d.routing.naming, "public.future-table"),.spec = make_topic_spec(s->options)
-	};
+	const char *name = tk_own_topic(&s->plan.d.routing.naming, "public.future-table");
+	TkTopicPlan *plan = tk_begin_topic_plan(name, tk_wish_for_topic(&s->plan.d, s->options, name));
+	const TkTopicSurvey *topic = &plan->survey;
 	TkKafkaStatus status;
 	TkKafkaError error;
 
-	TK_ASK(&s->cluster, status, &error, tk_survey_creating(s->cluster.rpc, &topic, 1, &wait, &error));
-	if (status == TK_KAFKA_OK && topic.refusal_code != 0)
-		add_row(s, "new topics", TK_CHECK_OK, psprintf("Kafka would not create them: %s", topic.refusal),
-				topic.refused == NULL ? CHANGE_TOPIC_OPTION :
-				psprintf("Correct the option %s, or go by the brokers' default: %s", topic.refused,
-						 tk_propose_option(&s->plan, InvalidOid, topic.refused, "null")));
+	TK_ASK(&s->cluster, status, &error, tk_settle_topic_plans(s->cluster.rpc, list_make1(plan), &wait, &error));
+	if (status == TK_KAFKA_OK && topic->refusal_code != 0)
+		add_row(s, "new topics", TK_CHECK_OK, psprintf("Kafka would not create them: %s", topic->refusal),
+				topic->refused == NULL ? CHANGE_TOPIC_OPTION :
+				psprintf("Correct the option %s, or go by the brokers' default: %s", topic->refused,
+						 tk_propose_option(&s->plan, InvalidOid, topic->refused, "null")));
 }
 
 static bool
@@ -684,23 +672,7 @@ look_at_replicas(const Survey *s, const TkTopicSurvey *topics, int n)
 		add_row(s, "replicas", TK_CHECK_WARNING,
 				psprintf("topics with only one replica lose committed records if their broker's machine fails: %s",
 						 tk_join_first_names(single)),
-				"Use three brokers, and create the pipeline with the option \"topic_replication_factor\": 3. Add replicas to existing topics with kafka-reassign-partitions.sh.");
-}
-
-/* Either policy can be right, so this is no warning.  The policy of an existing topic is somebody's choice. */
-static void
-look_at_retention(const Survey *s)
-{
-	bool		creates = false;
-	ListCell   *lc;
-
-	foreach(lc, s->plan.topics)
-		creates |= !((const TkPlannedTopic *) lfirst(lc))->exists;
-	if (creates && creates_topics(s) && !tk_creates_compacted_topics(s->options))
-		add_row(s, "retention", TK_CHECK_OK,
-				"the option topic_config doesn't ask for compaction, so records of new topics may expire",
-				"If later consumers need every row, and all tables have keys, set the option "
-				"\"topic_config\": {\"cleanup.policy\": \"compact\"}. Keep retention if consumers need every change.");
+				"Use three brokers, and no lower topic_replication_factor. Add replicas to existing topics with kafka-reassign-partitions.sh.");
 }
 
 /* Kafka refuses a request that names a topic twice. */
@@ -739,6 +711,7 @@ look_at_topics(Survey *s, const char *prefix)
 	List	   *names = list_topics(s);
 	int			n = list_length(names) + 1;
 	TkTopicSurvey *topics = palloc0(sizeof(TkTopicSurvey) * n);
+	List	   *plans = NIL;
 	TkKafkaStatus status;
 	TkKafkaError error;
 	ListCell   *lc;
@@ -747,12 +720,8 @@ look_at_topics(Survey *s, const char *prefix)
 	topics[0].topic = s->state.progress_topic != NULL ? s->state.progress_topic :
 		s->options->progress_topic != NULL ? s->options->progress_topic :
 		psprintf("%s.00000000.progress", tk_transactional_ids(prefix, s->pipeline));
-	topics[0].spec = tk_progress_topic_spec(s->options->topic_replication_factor);
 	foreach(lc, names)
-	{
-		topics[i].topic = (const char *) lfirst(lc);
-		topics[i++].spec = make_topic_spec(s->options);
-	}
+		topics[i++].topic = (const char *) lfirst(lc);
 
 	TK_ASK(&s->cluster, status, &error, tk_survey_writing(c->rpc, topics, n, &wait, &error));
 	if (status == TK_KAFKA_OK)
@@ -763,9 +732,11 @@ look_at_topics(Survey *s, const char *prefix)
 		TK_ASK(&s->cluster, status, &error, tk_survey_replicas(c->rpc, topics, n, &wait, &error));
 	tk_cluster_extend(c);
 	if (status == TK_KAFKA_OK && (s->lacks & TK_LACKS_CREATE_TOPICS) == 0)
-		TK_ASK(&s->cluster, status, &error, tk_survey_creating(c->rpc, topics, n, &wait, &error));
-	if (status == TK_KAFKA_OK && tk_progress_topic_reduce(&topics[0].spec, topics[0].refusal_code))
-		TK_ASK(&s->cluster, status, &error, tk_survey_creating(c->rpc, topics, 1, &wait, &error));
+	{
+		plans = tk_plan_missing_topics(&s->plan, topics, n);
+		TK_ASK(&s->cluster, status, &error, tk_settle_topic_plans(c->rpc, plans, &wait, &error));
+		tk_take_planned_topics(topics, n, plans);
+	}
 	if (status != TK_KAFKA_OK)
 	{
 		add_failure(s, "topics", &error);
@@ -780,7 +751,8 @@ look_at_topics(Survey *s, const char *prefix)
 		((TkPlannedTopic *) lfirst(lc))->partitions = topics[foreach_current_index(lc) + 1].partitions;
 	}
 	look_at_replicas(s, topics, n);
-	look_at_retention(s);
+	if (creates_topics(s))
+		tk_advise_on_new_topics(&s->plan, plans);
 	add_advice(s, tk_advise_on_min_insync(s->cluster.server, topics, n));
 	tk_cluster_extend(c);
 	if (topics[n - 1].refusal_code == 0 && gives_topic_options(s))

@@ -22,18 +22,26 @@
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
 #include "sql/api/cluster.h"
+#include "sql/tables/topic_wish.h"
 #include "sql/warnings/compaction.h"
 #include "sql/warnings/topic_history.h"
 
 bool
-tk_creates_compacted_topics(const TkPipelineOptions *options)
+tk_asks_for_compaction(const TkSentTable *table)
 {
-	for (int i = 0; i < options->ntopic_configs; i++)
-	{
-		if (strcmp(options->topic_configs[i].name, "cleanup.policy") == 0)
-			return strstr(options->topic_configs[i].value, "compact") != NULL;
-	}
-	return false;
+	const char *policy = tk_find_topic_config(table->options, table->entry, "cleanup.policy");
+
+	return policy != NULL && strstr(policy, "compact") != NULL;
+}
+
+const char *
+tk_describe_keyless_rows(const TkSentTable *table)
+{
+	if (table->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER)
+		return "Each such row becomes a dead letter.";
+	if (tk_options_allow_compaction(table->options, table->entry))
+		return "Such rows are left out if a pipeline has compacted the topic, and otherwise stop the pipeline.";
+	return "The first such row stops the pipeline.";
 }
 
 bool
@@ -43,7 +51,7 @@ tk_is_known_as_compacted(const TkSentTable *table)
 
 	if (row != NULL && !tk_is_null(row, "compacted"))
 		return DatumGetBool(tk_get_value(row, "compacted"));
-	return tk_creates_compacted_topics(table->options);
+	return tk_asks_for_compaction(table);
 }
 
 bool
@@ -136,8 +144,6 @@ tk_warn_of_compaction(const TkDefinition *d, Oid relid)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table %s has no key, and its topic \"%s\" is compacted", tk_qualified_name(relid),
 						tk_topic_of_table(d, relid, table->entry)),
-				 table->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER ?
-				 errdetail(TK_KEYLESS_DETAIL " Each becomes a dead letter.") :
-				 errdetail(TK_KEYLESS_DETAIL " The first one stops pipeline \"%s\".", d->name),
+				 errdetail(TK_KEYLESS_DETAIL " %s", tk_describe_keyless_rows(table)),
 				 errhint("%s", tk_direct_hint_to_source(relid, TK_KEYLESS_HINT))));
 }

@@ -13,7 +13,11 @@
 #define TK_KEYLESS_HINT \
 	"Give the table a primary key or the option key, or give it a topic whose cleanup.policy is delete."
 
-extern bool tk_creates_compacted_topics(const TkPipelineOptions *options);
+/* Does the option topic_config, of the table or else of the pipeline, ask for compaction? */
+extern bool tk_asks_for_compaction(const TkSentTable *table);
+
+/* Returns a sentence that says what becomes of a row without a key on a compacted topic. */
+extern const char *tk_describe_keyless_rows(const TkSentTable *table);
 
 /* Goes by the policy that the worker has stored, or else by the pipeline's options.  Asks neither Kafka nor SPI. */
 extern bool tk_is_known_as_compacted(const TkSentTable *table);

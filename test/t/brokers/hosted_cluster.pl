@@ -3,25 +3,13 @@
 use strict;
 use warnings;
 
-use File::Basename qw(dirname);
-use IPC::Run ();
 use Test::More;
+use HostedPolicy qw(compile_policy);
 use KafkaRequest ();
 use Relay;
 use TransactionalKafka;
 
-my $here = dirname(__FILE__);
-my $jars = $ENV{KAFKA_JARS} || "$here/../../../build/kafka";
-my ($compiler) = glob(($ENV{ORACLE_JARS} || "$here/../../../build/oracle") . '/ecj-*.jar');
-my $output = '';
-
-local $ENV{KAFKA_CLASSES} = PostgreSQL::Test::Utils::tempdir();
-IPC::Run::run(
-	[
-		'java', '-XX:TieredStopAtLevel=1', '-jar', $compiler, '-17', '-nowarn', '-cp', join(':', glob "$jars/kafka-clients-*.jar"),
-		'-d', $ENV{KAFKA_CLASSES}, "$here/../../programs/kafka/HostedPolicy.java"
-	],
-	'<', \undef, '>&', \$output) or die $output;
+local $ENV{KAFKA_CLASSES} = compile_policy();
 my $broker = start_broker('hosted', 'create.topic.policy.class.name=HostedPolicy', 'transactional.id.expiration.ms=5000',
 	'transaction.remove.expired.transaction.cleanup.interval.ms=200')->address;
 my $relay = Relay->new($broker, hide => sub { ${ $_[1] } =~ s/transaction\.max\.timeout\.ms/transaction.max.timeout.xx/; return });
@@ -29,8 +17,11 @@ my $node = new_node('main');
 
 create_server($node, broker => $broker);
 create_server($node, name => 'relayed', broker => $relay->address);
-create_server($node, name => 'limited', broker => $broker, options => { 'client.id' => 'limited' });
-create_server($node, name => 'queued', broker => $broker, options => { 'client.id' => 'limited', 'queue.buffering.max.messages' => 1 });
+
+# Compressed records would stay below the quota.
+my %limited = ('client.id' => 'limited', 'compression.type' => 'none');
+create_server($node, name => 'limited', broker => $broker, options => \%limited);
+create_server($node, name => 'queued', broker => $broker, options => { %limited, 'queue.buffering.max.messages' => 1 });
 
 # Returns a setting of a topic (DescribeConfigs).
 sub setting

@@ -42,8 +42,8 @@ create_topic('many.public.t12', { partitions => 3 }, $broker->address);
 $proxy->watch($create_topics, 'many.public.');
 unlike(create('many', '{"topic_partitions": 2, "topic_config": {"cleanup.policy": "compact"}}'),
 	qr/WARNING|ERROR/, 'a pipeline starts without a warning');
-like($proxy->watched, qr/^[23]$/,
-	'one request validates its topics, and one creates them; the call validates its options if Kafka answers in time');
+like($proxy->watched, qr/^[4-7]$/,
+	'three requests find the settings of all topics, and one creates them; the call validates its options if Kafka answers in time');
 is_deeply(count_partitions('many'), [ 2, 2, 3, (2) x 17 ], 'new topics have their partitions, and an old one stays');
 is(KafkaRequest::topic_setting($broker->address, 'many.public.t29', 'cleanup.policy'), 'compact', '... and settings');
 is(logged($node, qr/created topic "many\.public\./), 19, 'the log names each new topic');

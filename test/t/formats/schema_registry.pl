@@ -214,7 +214,7 @@ like($letters[0]{reason}, qr/refuses the next version of subject "$topic-value",
 
 # A changed key whose old and new row are too large: one letter tells that the old key is gone.
 query($node, q(CREATE TABLE sr_moved (id int PRIMARY KEY, note text); ALTER TABLE sr_moved REPLICA IDENTITY FULL));
-query($node, q(INSERT INTO sr_moved VALUES (1, repeat('x', 1200000))));
+query($node, q(INSERT INTO sr_moved VALUES (1, repeat('x', 9000000))));
 create_pipeline($node, 'sr_moved', tables => ['sr_moved'], options => { format => 'avro', envelope => 'debezium', undeliverable => 'dead_letter',
 		snapshot => 'none' });    # the existing row would be a third letter
 query($node, q(UPDATE sr_moved SET id = 2));

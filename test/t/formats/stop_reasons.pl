@@ -41,7 +41,7 @@ my $person = qr/stopped at an INSERT into table "public.people", key \{"email":"
 my $event = qr/stopped at an INSERT into table "public.events", key k/;
 
 unlike(
-	stop_at(q(INSERT INTO people VALUES ('secret@example.com', 'Ann', repeat('x', 2000000))),
+	stop_at(q(INSERT INTO people VALUES ('secret@example.com', 'Ann', repeat('x', 9000000))),
 		qr/^record too large: .*its largest value is in column "photo"; $person/),
 	qr/secret/, 'a masked key is shown as it is sent');
 

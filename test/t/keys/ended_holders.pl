@@ -54,7 +54,7 @@ SQL
 is(list_versions('eh_origin'), '1 deleted', '... by a change of another origin');
 
 begin_pipeline('eh_skipped');
-write_around('eh_skipped', q(UPDATE eh_skipped SET version = 2, note = repeat('x', 2000000)));
+write_around('eh_skipped', q(UPDATE eh_skipped SET version = 2, note = repeat('x', 9000000)));
 is_stopped($node, 'eh_skipped', 'failed', 'stopped at an UPDATE');
 query($node, q(CALL kafka.skip('eh_skipped')));
 is(list_versions('eh_skipped'), '1 deleted', '... by a change that was skipped');

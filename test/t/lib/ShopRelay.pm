@@ -20,15 +20,12 @@ use TransactionalKafka;
 
 our $SOURCE_SETTINGS = "listen_addresses = '127.0.0.1'\ntrack_counts = off\n";
 
-# Compaction must not remove a change before the consumer has counted it.
-my %compacted = ('cleanup.policy' => 'compact', 'min.compaction.lag.ms' => '86400000');
-
 my $patterns      = q(include => 'public\..*');
 my $without_first = 'public\.(documents|payments|refunds)';
 my %pipelines     = (
 	year =>
 	  { include => 'public\..*', exclude => $without_first, tables => { outbox => { route => 'outbox' } } },
-	year_new => { include => $without_first, snapshot => 'none', topic_config => \%compacted });
+	year_new => { include => $without_first, snapshot => 'none' });
 
 sub new
 {

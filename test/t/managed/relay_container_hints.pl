@@ -267,21 +267,16 @@ drop_slot();
 follow_state('relay', 'slot_lost');
 
 at_source(q(ALTER TABLE docs ADD body text; INSERT INTO docs
-	SELECT 2, '', string_agg(md5(i::text), '') FROM generate_series(1, 90000) i));
+	SELECT 2, '', string_agg(md5(i::text), '') FROM generate_series(1, 270000) i));
 my $hint = wait_until { find_hint(run('status'), 'pipeline "odd" is failed') } 'the failure';
 run_command($hint =~ /^ {9}(kafka-relay sql .*skip.*)/m);
 $container->health_becomes(qr/^0: healthy/, 'the hint skips a record that is too large');
 
-at_source(q(INSERT INTO docs SELECT 3, '', string_agg(md5(i::text), '') FROM generate_series(1, 90000) i));
+at_source(q(INSERT INTO docs SELECT 3, '', string_agg(md5(i::text), '') FROM generate_series(1, 270000) i));
 $status = wait_until { (run('status') =~ /(.*pipeline "odd" is failed.*)/s)[0] } 'the failure';
-my ($topic, $topic_limit, $limit) = $status =~ /--topic (\S+) --add-config max.message.bytes=(\d+).*at least (\d+)/
-  or die $status;
-$file->{kafka}{'message.max.bytes'} = $limit;
-save_file();
-unlike(run('apply'), qr/larger than message.max.bytes/, 'apply does not quote a limit that it has raised');
-$container->health_becomes(qr/"odd": failed: .*max.message.bytes/, "the topic's limit alone stops the record");
-KafkaRequest::alter_topic(broker(), $topic, 'max.message.bytes' => $topic_limit) == 0 or die 'the limit stays';
-wait_until { KafkaRequest::topic_setting(broker(), $topic, 'max.message.bytes') == $topic_limit } 'the limit';
+my ($topic, $limit) = $status =~ /--topic (\S+) --add-config max.message.bytes=(\d+)/ or die $status;
+KafkaRequest::alter_topic(broker(), $topic, 'max.message.bytes' => $limit) == 0 or die 'the limit stays';
+wait_until { KafkaRequest::topic_setting(broker(), $topic, 'max.message.bytes') == $limit } 'the limit';
 follow(find_hint($status, 'pipeline "odd" is failed') =~ s/.*\n.*skip.*\n//r, $limit);
 is(scalar(grep { ($_->{payload} // '') =~ /"id":3,/ } consume($topic)), 1, 'the hint lets a large record pass');
 

@@ -74,7 +74,7 @@ is(list_messages('msg'), 'r1', 'a relay passes the messages that commit after th
 query($source, join '', 'BEGIN;', (map { emit($_, $_) } qw(tk pack dropped admitted)),
 	(map { emit('left out', $_) } 'other', 'transactional_kafka', 'transactional_kafka unknown values'),
 	q(SELECT pg_logical_emit_message(false, 'app', 'left out') FROM generate_series(1, 3);),
-	q(SELECT pg_logical_emit_message(true, 'app', repeat('x', 2000000)); COMMIT));
+	q(SELECT pg_logical_emit_message(true, 'app', repeat('x', 9000000)); COMMIT));
 catch_up($old);
 my $sent = 'r1 tk pack dropped admitted';
 is(list_messages('msg'), $sent, "no prefix makes a source's message one of ours, and ours are not sent");

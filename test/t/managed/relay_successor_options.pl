@@ -18,9 +18,9 @@ my %others = (
 		qw(auto_delete auto_repair expect follow resend_history resend_shared_keys set_replica_identity snapshot)
 	],
 	'it changes no record' => [
-		qw(checkpoint_interval checkpoint_max_bytes checkpoint_max_records checkpoint_timeout create_topics hosts
-		  max_concurrent_checkpoints retained_checkpoints standby_confirms tolerable_failed_checkpoints topic_config
-		  topic_partitions topic_replication_factor transaction_timeout)
+		qw(checkpoint_interval checkpoint_max_bytes checkpoint_max_records checkpoint_timeout compact_topics
+		  create_topics hosts max_concurrent_checkpoints retained_checkpoints standby_confirms tolerable_failed_checkpoints
+		  topic_config topic_partitions topic_replication_factor transaction_timeout)
 	],
 	'a relay refuses it' => [qw(origin)]);
 

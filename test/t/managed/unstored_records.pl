@@ -70,7 +70,7 @@ ALTER TABLE rest REPLICA IDENTITY FULL;
 CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload jsonb);
 SQL
 query($source, q(CREATE TABLE docs (k int PRIMARY KEY, doc text);
-	INSERT INTO docs SELECT g, repeat('x', CASE WHEN g IN (20, 22) THEN 2000000 ELSE 9 END)
+	INSERT INTO docs SELECT g, repeat('x', CASE WHEN g IN (20, 22) THEN 9000000 ELSE 9 END)
 	FROM generate_series(1, 30) g;
 	CREATE TABLE many (k int PRIMARY KEY); INSERT INTO many SELECT generate_series(1, 20000)));
 query($source, "ALTER DATABASE postgres SET $_")

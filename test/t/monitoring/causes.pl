@@ -72,7 +72,7 @@ query($node, q(CALL kafka.pause('caused')));
 is(await_cause('stopped'), 'paused', 'a paused pipeline has the cause paused');
 query($node, q(CALL kafka.resume('caused')));
 
-query($node, q(ALTER TABLE caused ADD body text; INSERT INTO caused (id, body) VALUES (100, repeat('x', 3000000))));
+query($node, q(ALTER TABLE caused ADD body text; INSERT INTO caused (id, body) VALUES (100, repeat('x', 9000000))));
 is(await_cause('failed'), 'record_too_large', 'a large record has its cause');
 $node->restart;
 is(await_cause('failed'), 'record_too_large', 'the cause outlasts a restart');

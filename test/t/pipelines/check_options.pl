@@ -101,7 +101,7 @@ add_cases('outboxes', '{outbox}', $outbox, undef,
 add_cases('auto_repair is off', '{plain}', '"snapshot": "none", "auto_repair": "off"', undef,
 	resend_history => 'true');
 add_cases('create_topics', '{plain}', '"create_topics": false', undef,
-	topic_partitions => 2, topic_replication_factor => 1, topic_config => '{"retention.ms": "1000"}');
+	compact_topics => 'true', topic_partitions => 2, topic_replication_factor => 1, topic_config => '{"retention.ms": "1000"}');
 push @cases,
   [ $_, 'pattern "whole" matches no table', '{plain}', qq("$_": ["whole"]), undef, qq("$_": ["public.whole"]) ]
   foreach qw(include exclude expect);
@@ -174,6 +174,7 @@ CREATE TYPE standing AS ENUM ('new', 'paid');
 CREATE TABLE members (id int PRIMARY KEY, email text, phone text, "Standing" standing DEFAULT 'new');
 CREATE SCHEMA audit CREATE TABLE log_2026 (id int PRIMARY KEY);
 SQL
+create_topic('slips.public.members', { partitions => 3 });    # a compacted topic would take no TRUNCATE
 create_pipeline($node, 'slips', tables => ['members'], options => { topic_partitions => 3 });
 
 sub alter_sql { return "SELECT kafka.alter_pipeline('slips', " . quote(JSON::PP->new->ascii->encode({@_})) . ')'; }

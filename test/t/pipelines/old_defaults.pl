@@ -9,7 +9,8 @@ use TransactionalKafka;
 
 my $node = new_node('main');
 my $rows = '"children": false, "generated_columns": false, "set_replica_identity": false';
-my $old  = qq("follow": "table", "auto_repair": "off", "resend_history": true, $rows);
+my $all  = qq("compact_topics": false, $rows);
+my $old  = qq("follow": "table", "auto_repair": "off", "resend_history": true, $all);
 my $reset = <<'SQL';
 SELECT kafka.alter_pipeline(name, (SELECT jsonb_object_agg(key, 'null'::jsonb) FROM jsonb_each(old_defaults)))
 FROM kafka.pipeline WHERE old_defaults <> '{}'
@@ -28,15 +29,16 @@ create_server($node);
 foreach my $case (
 	[ 'a stored pipeline', 'stored', '{}', '{"old_defaults": null}', $old, '"snapshot": "none"' ],
 	[ 'options that the user has set', 'stored', '{"snapshot": "initial", "follow": "name", "auto_repair": "rows"}',
-		'{}', qq("resend_history": true, $rows), '"snapshot": "initial", "follow": "name", "auto_repair": "rows"' ],
+		'{}', qq("resend_history": true, $all), '"snapshot": "initial", "follow": "name", "auto_repair": "rows"' ],
 	[ 'the removed options', 'stored', '{"oversize": "dead_letter", "resync_after_rewrite": "on"}', '{}',
 		$old =~ s/"off"/"rows"/r, '"snapshot": "none", "undeliverable": "dead_letter"' ],
 	[ 'removed options without an effect', 'stored',
 		'{"oversize": "dead_letter", "undeliverable": "fail", "resync_after_rewrite": false}',
 		'{}', $old, '"snapshot": "none", "undeliverable": "fail"' ],
 	[ 'a successor that SQL creates', 'heir', '{}', '{}', $old ],
-	[ 'a successor in a container', 'container', '{}', '{}', $rows ],
-	[ 'a successor that spells an old default out', 'container', '{"children": false}', '{}', $rows ],
+	[ 'a successor in a container', 'container', '{}', '{}', qq("auto_delete": [], $all) ],
+	[ 'a successor that spells an old default out', 'container', '{"children": false}', '{}',
+		qq("auto_delete": [], $all) ],
 	[ "a successor of today's release", 'heir', '{}', '{"old_defaults": {}}', '' ],
 	[ 'a successor of an upgraded pipeline', 'container', '{"follow": "name"}', qq({"old_defaults": {$old}}),
 		$old =~ s/"follow": "table", //r, '"follow": "name"' ],

@@ -84,7 +84,7 @@ query($node, q(CALL kafka.drop_pipeline('st_whole')));
 # accept_position() is the last resort for a pipeline that is failed or retrying.
 #
 table_pipeline($node, 'st_failed', options => { topic_partitions => 1 });
-query($node, 'ALTER TABLE st_failed ADD body text; INSERT INTO st_failed VALUES (2, repeat($$x$$, 2000000)); INSERT INTO st_failed VALUES (3)');
+query($node, 'ALTER TABLE st_failed ADD body text; INSERT INTO st_failed VALUES (2, repeat($$x$$, 9000000)); INSERT INTO st_failed VALUES (3)');
 is_stopped($node, 'st_failed', 'failed', 'record too large');
 my $status;
 ($status, undef, $notice) = $node->psql('postgres', q(CALL kafka.accept_position('st_failed', pg_current_wal_flush_lsn())));

@@ -244,7 +244,7 @@ is_deeply([ map { $_->{key} } consume('wo_latin.dead_letter') ], [ '{"word":"e"}
 my $index = "\xC3\x8Dndice";
 query($node, qq(SET client_encoding = 'UTF8'; CREATE TABLE "$index" (id int PRIMARY KEY, t text)), database => 'wo_latin');
 query($node, qq(SET client_encoding = 'UTF8'; CALL kafka.create_pipeline('wo_name', 'kafka', '{"$index"}')), database => 'wo_latin');
-query($node, qq(SET client_encoding = 'UTF8'; INSERT INTO "$index" VALUES (1, ''), (2, repeat('x', 2000000)), (3, '')), database => 'wo_latin');
+query($node, qq(SET client_encoding = 'UTF8'; INSERT INTO "$index" VALUES (1, ''), (2, repeat('x', 9000000)), (3, '')), database => 'wo_latin');
 my ($reason, $stderr);
 wait_until
 {

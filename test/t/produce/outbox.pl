@@ -220,7 +220,7 @@ settle($node, 'outbox');
 query($node, q(INSERT INTO as_text VALUES ('1', 'both', 'k', 'v'); INSERT INTO other_outbox VALUES ('2', 'both', 'k', 'w')));
 all_sent($node, 'outbox');
 is_deeply([ map { event($_) } new_records('outbox.event.both', 2) ], [ 'k v id=1', 'k w id=2' ], 'two outboxes may have events of the same aggregate');
-query($node, q(INSERT INTO as_text VALUES ('3', 'large', 'k', repeat('x', 2000000))));
+query($node, q(INSERT INTO as_text VALUES ('3', 'large', 'k', repeat('x', 9000000))));
 all_sent($node, 'outbox');
 my ($letter) = map { value($_) } new_records('outbox.dead_letter', 1);
 is_deeply([ @$letter{qw(topic table op key)} ], [ 'outbox.event.large', 'as_text', 'c', 'k' ], 'an event that is too large is described');

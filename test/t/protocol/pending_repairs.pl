@@ -97,7 +97,7 @@ flags_wrong_sums('a repair that has to be repeated', sub {
 subtest 'a warning that the worker finds' => sub {
 	my $before = await_finished();
 
-	query($node, q(INSERT INTO notes VALUES (1, repeat('x', 2000000))));
+	query($node, q(INSERT INTO notes VALUES (1, repeat('x', 9000000))));
 	await_finished();
 	my $first = first { $_->{offsets}{'owing.dead_letter'}{0} } read_after($before);
 

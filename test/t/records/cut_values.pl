@@ -58,8 +58,8 @@ sub raise_limit
 	my ($topic, $broker) = @_;
 
 	$broker //= broker();
-	KafkaRequest::alter_topic($broker, $topic, 'max.message.bytes' => 3_000_000) == 0 or die 'the limit stays';
-	wait_until { KafkaRequest::topic_setting($broker, $topic, 'max.message.bytes') == 3_000_000 } 'the limit';
+	KafkaRequest::alter_topic($broker, $topic, 'max.message.bytes' => 9 << 20) == 0 or die 'the limit stays';
+	wait_until { KafkaRequest::topic_setting($broker, $topic, 'max.message.bytes') == 9 << 20 } 'the limit';
 	return;
 }
 
@@ -79,9 +79,8 @@ query($node, 'ALTER SERVER kafka OPTIONS ("schema.registry.url" ' . quote($regis
 query($node, 'CREATE TABLE t (k int PRIMARY KEY, n int, a text, b text)');
 
 # The default limits, from the stop to the repair
-create_server($node, name => 'raised');
-create_pipeline($node, 'cv', server => 'raised', tables => ['t'], options => { auto_repair => 'all' });
-query($node, q(INSERT INTO t VALUES (1, 0, repeat('a', 2000000), repeat('b', 1000))));
+create_pipeline($node, 'cv', tables => ['t'], options => { auto_repair => 'all', toast => 'placeholder' });
+query($node, q(INSERT INTO t VALUES (1, 0, repeat('a', 9000000), repeat('b', 1000))));
 follow_state_hint($node, 'cv', 'failed', [ qr/cut_large_values/, qr/resume/ ]);
 is(list_events('cv.public.t')->[0], 'c - ?/1000 pg.cut=["a"]', 'only the largest value is cut');
 like(await_giving_up('t'), qr/^1 rows lack values/, 'auto_repair gives up, and says why');
@@ -90,9 +89,8 @@ query($node, 'UPDATE t SET n = 1');
 like(compare('verify', 'cv', 't'), qr/^different\|1\|0\|1 rows lack values that the option cut_large_values/,
 	'verify() tells of the row, also after an UPDATE that leaves the value alone');
 follow_warning_hint($node, 't', 'value_missing', [
-	[ qr/server raised to at least 2097152/, q(ALTER SERVER raised OPTIONS ("message.max.bytes" '2097152')) ],
-	[ qr/max.message.bytes=2097152/, sub { settle($node, 'cv'); raise_limit('cv.public.t') } ], qr/repair/ ]);
-is(list_events('cv.public.t')->[-1], 'r - 2000000/1000', 'the hint of the warning brings the value');
+	[ qr/max.message.bytes=9437184 for the topic\./, sub { settle($node, 'cv'); raise_limit('cv.public.t') } ], qr/repair/ ]);
+is(list_events('cv.public.t')->[-1], 'r - 9000000/1000', 'the hint of the warning brings the value');
 wait_until { compare('repair', 'cv', 't'); query($node, 'TABLE kafka.warnings') eq '' } 'the end of the warning';
 drop_pipeline('cv');
 

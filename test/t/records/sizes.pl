@@ -139,7 +139,10 @@ start_anew($node, 'docs');
 settle($node, 'docs');
 query($node, q(INSERT INTO docs VALUES (500, repeat('z', 3000000))));
 all_sent($node, 'docs');
-is_deeply([ map { $_->{key} } new_records('docs.public.docs', 1) ], ['{"id":500}'], 'a limit that was raised is known at the next start');
+
+# The automatic repair may have sent row 301 by now, which was a dead letter.
+is_deeply([ grep { $_ ne '{"id":301}' } map { $_->{key} } new_records('docs.public.docs', 1) ],
+	['{"id":500}'], 'a limit that was raised is known at the next start');
 query($node, q(CALL kafka.drop_pipeline('docs')));
 
 #
@@ -159,7 +162,8 @@ is_deeply([ values_of('after.id', new_records('blobs.public.blobs', 2)) ], [ 1, 
 	'bottledwater#36: a huge row does not hold the others up');
 my ($blob) = dead_letters('blobs', 1);
 cmp_ok($blob->{size}, '>', $megabytes * 1024 * 1024, '… and is described');
-is_deeply([ @$blob{qw(record_key limit_name limit)} ], [ '{"id":2}', 'message.max.bytes', 1_000_000 ], '… with the client\'s limit');
+is_deeply([ @$blob{qw(record_key limit_name limit)} ],
+	[ '{"id":2}', @{ by_tier([ 'max.message.bytes', 8 << 20 ], [ 'message.max.bytes', 64_000_000 ]) } ], '… with the limit');
 is(worker_pid($node, 'blobs'), $worker, '… by the same worker');
 query($node, q(CALL kafka.drop_pipeline('blobs')));
 

@@ -323,7 +323,7 @@ drop_pipelines('to_ops');
 #
 create_table($_, 1) foreach 'huge', 'limited';
 query($node,
-	q(UPDATE huge SET more = repeat('m', 2000000);
+	q(UPDATE huge SET more = repeat('m', 9000000);
 	UPDATE limited SET body = repeat('a', 30000), more = repeat('m', 40000))
 );
 create_topic('to_large.public.limited', { 'max.message.bytes' => 50_000 });
@@ -331,7 +331,7 @@ create_pipeline($node, 'to_large', tables => [ 'huge', 'limited' ], options => \
 query($node, 'UPDATE huge SET n = 1; UPDATE limited SET n = 1');
 all_sent($node, 'to_large');
 is(rows_of('to_large.public.huge', 'body', 'more'),
-	'u 1 a5000 ?', 'a value that is too large for the client is left out');
+	'u 1 a5000 ?', 'a value that is too large for a new topic is left out');
 is(rows_of('to_large.public.limited', 'body', 'more'),
 	'u 1 a30000 ?', '... and so is the larger of two that are too large for the topic');
 is(counted('to_large'), '2|2', '... which is counted');
@@ -341,7 +341,7 @@ like(
 	'... and is a warning');
 query($node, q(SELECT kafka.alter_pipeline('to_large', '{"cut_large_values": true}')));
 settle($node, 'to_large');
-query($node, q(UPDATE huge SET more = repeat('n', 2000000)));
+query($node, q(UPDATE huge SET more = repeat('n', 9000000)));
 all_sent($node, 'to_large');
 is(rows_of('to_large.public.huge', 'body', 'more'),
 	'u 1 a5000 ?, u 1 a5000 ?', 'cut_large_values cuts a new value, and keeps a smaller one that was fetched');

@@ -132,7 +132,7 @@ UPDATE visits SET person = 'Geheim6' WHERE person = 'Geheim4';
 DELETE FROM people WHERE email = 'Geheim5';
 DELETE FROM accounts WHERE id = 5;
 DELETE FROM visits WHERE person = 'Geheim5';
-INSERT INTO people (email, note) VALUES ('Geheim7', repeat('too large', 200000));
+INSERT INTO people (email, note) VALUES ('Geheim7', repeat('too large', 1000000));
 INSERT INTO customers VALUES (1, 'Geheim1', 'G.', 'Geheim', 'Geheim');
 SQL
 all_sent($node, $_) foreach 'masks_own', 'masks_all';

@@ -13,7 +13,7 @@ create_server($node);
 # A row that is too large for Kafka stops the pipeline; skip() leaves out exactly this row. Or a dead letter replaces it.
 #
 query($node, q(CREATE TABLE docs (id int PRIMARY KEY, body text);
-	INSERT INTO docs SELECT i, repeat('x', CASE i WHEN 2 THEN 2000000 ELSE 10 END) FROM generate_series(1, 3) i));
+	INSERT INTO docs SELECT i, repeat('x', CASE i WHEN 2 THEN 9000000 ELSE 10 END) FROM generate_series(1, 3) i));
 my ($failed, undef, $errors) = $node->psql('postgres', q(CALL kafka.create_pipeline('tr_skip', 'kafka', '{docs}', options => '{"topic_partitions": 1}')));
 is_stopped($node, 'tr_skip', 'failed', 'larger than|too large|exceeds');
 my $notice = '';
@@ -30,9 +30,9 @@ my ($letter) = consume_until('tr_letter.dead_letter', 1);
 is(value($letter)->{op} . ' ' . $letter->{key}, 'r {"id":2}', '… and a description replaces the row');
 
 # A block can have a hundred rows with large values, and they are not all held in memory.
-query($node, q(CREATE TABLE wide (id int PRIMARY KEY, body text); INSERT INTO wide SELECT i, repeat('x', 3000000) FROM generate_series(1, 60) i));
+query($node, q(CREATE TABLE wide (id int PRIMARY KEY, body text); INSERT INTO wide SELECT i, repeat('x', 9000000) FROM generate_series(1, 20) i));
 create_pipeline($node, 'tr_wide', tables => ['wide'], options => { snapshot => 'initial', undeliverable => 'dead_letter', topic_partitions => 1 });
-consume_until('tr_wide.dead_letter', 60);
+consume_until('tr_wide.dead_letter', 20);
 cmp_ok(peak_memory(worker_pid($node, 'tr_wide')), '<', 150_000, 'the large values of a block, 180 MB, take less memory');
 query($node, q(CALL kafka.drop_pipeline('tr_wide')));
 

@@ -34,7 +34,7 @@ my $registry = HttpServer->new(sub {
 });
 
 my $node = new_node('main', "client_min_messages = warning\nmax_worker_processes = 64\nmax_replication_slots = 64");
-create_server($node, options => { 'schema.registry.url' => $registry->url });
+create_server($node, options => { 'schema.registry.url' => $registry->url, 'message.max.bytes' => 1_000_000 });
 
 # Each type has a usual value and an extreme one.
 my @types = (
@@ -492,7 +492,8 @@ my $has_1_6 = $versions[-1] ge '1.6';
 my $has_1_7 = $versions[-1] ge '1.7';
 
 # The records were made with the defaults of their time.
-my %former_defaults = $storing ? () : (toast => 'placeholder', generated_columns => \0, children => \0);
+my %former_defaults = $storing ? () : (toast => 'placeholder', generated_columns => \0, children => \0,
+	compact_topics => \0);
 
 create_tables_of_1_3() if $has_1_3;
 create_tables_of_1_6() if $has_1_6;

@@ -63,7 +63,7 @@ query($node, q(CALL kafka.drop_pipeline('proof')));
 subtest 'skip() of a single row loses none' => sub {
 	query($node, create_sql('large') . 'ALTER TABLE large ADD v text, REPLICA IDENTITY FULL');
 	create_pipeline($node, 'proof_skip', tables => ['large'], options => \%options);
-	foreach my $sql (q(UPDATE large SET v = repeat('x', 2000000) WHERE id = 1), 'DELETE FROM large WHERE id = 1')
+	foreach my $sql (q(UPDATE large SET v = repeat('x', 9000000) WHERE id = 1), 'DELETE FROM large WHERE id = 1')
 	{
 		query($node, $sql);
 		wait_for_state($node, 'proof_skip', 'failed');

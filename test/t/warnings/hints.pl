@@ -309,17 +309,17 @@ sub try_states
 
 	# The runbook has the first two ways.
 	my $raise = sub {
-		KafkaRequest::alter_topic(broker(), topic(), 'max.message.bytes', 9000000) == 0 or die 'the limit stays';
-		run(q(ALTER SERVER kafka OPTIONS ("message.max.bytes" '9000000')));
+		KafkaRequest::alter_topic(broker(), topic(), 'max.message.bytes', 9 << 20) == 0 or die 'the limit stays';
+		wait_until { KafkaRequest::topic_setting(broker(), topic(), 'max.message.bytes') == 9 << 20 } 'the limit';
 	};
 	my @ways = (
 		[ [ qr/./, "CALL kafka.skip('$pipeline')" ] ],
 		[ [ qr/./, sprintf $alter, '{"undeliverable": "dead_letter"}' ], $resume ],
-		[ [ qr/max\.message\.bytes=\d+ .*"message\.max\.bytes"/, $raise ], $resume ]);
+		[ [ qr/max\.message\.bytes=9437184 /, $raise ], $resume ]);
 	foreach my $way (@ways[ @{ by_tier([ 0, 2 ], [ 0, 1, 2 ]) } ])
 	{
 		begin_state();
-		run(q(UPDATE t SET v = repeat('x', 2000000) WHERE id = 0; UPDATE t SET v = NULL WHERE id = 0));
+		run(q(UPDATE t SET v = repeat('x', 9000000) WHERE id = 0; UPDATE t SET v = NULL WHERE id = 0));
 		leave_state('failed', @$way);
 		run(sprintf $alter, '{"undeliverable": null}');
 	}

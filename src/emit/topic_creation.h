@@ -1,0 +1,27 @@
+/*
+ * topic_creation.h
+ *	  Creates a topic with the settings that the cluster allows.
+ */
+#ifndef TK_TOPIC_CREATION_H
+#define TK_TOPIC_CREATION_H
+
+#include "postgres.h"
+
+#include "sql/tables/topic_plan.h"
+
+/*
+ * Waits for outages, and for the topic's leaders.  Returns the plan by which the topic was created, or NULL if Kafka
+ * refuses the topic.  doing: for messages.
+ */
+extern const TkTopicPlan *tk_create_topic(const char *topic, TkTopicWish wish, const char *doing, TkKafkaError *error);
+
+/*
+ * Settles a List of TkTopicPlan, and asks Kafka to create their topics.  It doesn't wait for the creation, nor for an
+ * outage to end, and reports no failure.
+ */
+extern void tk_order_planned_topics(const List *plans);
+
+/* Tells the log of a new topic, and what it goes without. */
+extern void tk_log_created_topic(const TkTopicPlan *plan);
+
+#endif							/* TK_TOPIC_CREATION_H */
