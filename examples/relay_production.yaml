@@ -23,18 +23,15 @@ pipelines:
     exclude: public\.outbox
     transactional_id_prefix: relay
     topic_partitions: 6
-    topic_replication_factor: 3
-    topic_config: {cleanup.policy: compact}
     column_rules:
       - {pattern: 'public\.customers\.email', mask: hash}
       - {pattern: '.*\.id|public\.orders\.(customer|state|total)', mask: none}
       - {pattern: '.*', mask: omit}
 
-  # Compaction would keep only the last event of each key, so the outbox has a pipeline of its own.
+  # The outbox has a pipeline of its own, so that the rules above don't hide its columns.
   shop_events:
     include: public\.outbox
     transactional_id_prefix: relay
     topic_partitions: 6
-    topic_replication_factor: 3
     table_rules:
       - {pattern: 'public\.outbox', options: {route: outbox}}

@@ -3,7 +3,6 @@ CALL kafka.create_pipeline('shop', 'kafka', options => '{
     "include": "public\\..*",
     "default_key": "primary_key",
     "topic_partitions": 3,
-    "topic_config": {"cleanup.policy": "compact"},
     "envelope": "plain",
     "schemas": true,
     "scalars": "debezium",

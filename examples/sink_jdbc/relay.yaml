@@ -9,7 +9,6 @@ pipelines:
   shop:
     default_key: primary_key
     topic_partitions: 3
-    topic_config: {cleanup.policy: compact}
     envelope: plain
     schemas: true
     scalars: debezium

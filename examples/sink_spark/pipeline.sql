@@ -2,6 +2,5 @@
 CALL kafka.create_pipeline('shop', 'kafka', options => '{
     "include": "public\\..*",
     "default_key": "primary_key",
-    "topic_partitions": 3,
-    "topic_config": {"cleanup.policy": "compact"}
+    "topic_partitions": 3
 }');

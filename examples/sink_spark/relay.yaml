@@ -9,4 +9,3 @@ pipelines:
   shop:
     default_key: primary_key
     topic_partitions: 3
-    topic_config: {cleanup.policy: compact}

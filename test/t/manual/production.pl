@@ -30,7 +30,7 @@ my $rows = run_as_owner($checklist);
 like($rows, qr/^replicas\|warning\|/m, 'one replica is too few');
 unlike($rows, qr/\|missing\|/, 'nothing is missing');
 
-run_as_owner(read_example('production', 'Choose replicas and compaction'));
+run_as_owner(read_example('production', 'Choose the number of partitions'));
 settle($node, 'checklist');
 is(pipeline_field($node, 'checklist', 'owner'), 'shop_owner', 'an ordinary role owns the pipeline');
 
