@@ -46,7 +46,7 @@ find_fate(ObjectWithArgs *routine)
 static bool
 names_routines(const Node *stmt)
 {
-	const GrantStmt *grant = (const GrantStmt *) stmt;
+	const		GrantStmt *grant = (const GrantStmt *) stmt;
 
 	return IsA(stmt, GrantStmt) && grant->targtype == ACL_TARGET_OBJECT &&
 		(grant->objtype == OBJECT_FUNCTION || grant->objtype == OBJECT_PROCEDURE || grant->objtype == OBJECT_ROUTINE);

@@ -4,15 +4,13 @@ use warnings;
 
 use IPC::Run ();
 use JSON::PP ();
+use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
 my $node = new_node('main');
 my $old  = '"follow": "table", "auto_repair": "off", "resend_history": true';
-my $reset = <<'SQL';
-SELECT kafka.alter_pipeline(name, (SELECT jsonb_object_agg(key, 'null'::jsonb) FROM jsonb_each(old_defaults)))
-FROM kafka.pipeline WHERE old_defaults <> '{}'
-SQL
+my ($reset) = read_section('../CHANGELOG', 'Take the new defaults') =~ /^```sql\n(.*?)^```/ms;
 
 sub is_json
 {

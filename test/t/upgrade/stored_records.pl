@@ -484,6 +484,22 @@ SQL
 	return;
 }
 
+#
+# Version 1.8: its two options, on a table of an earlier version
+#
+$pipelines{'1.8'} = {
+	column_types => { tables => ['accounts'], options => { schemas => $true, column_types => $true } },
+	microseconds => { tables => ['accounts'], options => { time_precision => 'microseconds' } },
+	milliseconds => { tables => ['accounts'], options => { format => 'avro', time_precision => 'milliseconds' } } };
+
+# Returns the options that an earlier release's pipeline has after the update.
+sub convert_options
+{
+	my $given = quote(JSON::PP->new->ascii->encode($_[0]));
+
+	return JSON::PP::decode_json(query($node, "SELECT options FROM kafka.convert_options('heir', $given, '{}')"));
+}
+
 # A binary that stores its records is compared with those of the releases before it.
 my @versions = grep { !$storing || $_ le $storing } sort keys %pipelines;
 my @names = map { sort keys %{ $pipelines{$_} } } @versions;
@@ -499,9 +515,10 @@ foreach my $version (@versions)
 	foreach my $name (sort keys %{ $pipelines{$version} })
 	{
 		my $pipeline = $pipelines{$version}{$name};
+		my $options = { topic_partitions => 3, %{ $pipeline->{options} } };
 
 		create_pipeline($node, "stored_$name", tables => $pipeline->{tables}, settle => 0,
-			options => { topic_partitions => 3, %{ $pipeline->{options} } });
+			options => $storing ? $options : convert_options($options));
 	}
 }
 settle($node, "stored_$_") foreach @names;
