@@ -80,7 +80,8 @@ class Excludes:
                                   f"{text}, but nearly matches table {name}, which would be sent", pipeline)
                         for name in near]
                 elif self.relay.row or pipeline:  # a new relay warns by itself
-                    self.warnings.append(Problem(text, hint="Correct it, unless it is for future tables."))
+                    self.warnings.append(Problem(text, hint="Correct it, unless it is for future tables.",
+                                                 kind="unmatched_exclude"))
 
     def check_source(self) -> None:
         wanted = self.relay.wanted

@@ -285,4 +285,4 @@ def warn_of_late_masks(pipeline: str, before: State, after: State) -> Iterator[P
         if columns and old.topic in before.written_topics:
             yield Problem(f'pipeline "{pipeline}": topic "{old.topic}" keeps the values of table {name} that it '
                           f"already has: {', '.join(columns)}", "A mask applies only to later records.",
-                          propose_new_topics(pipeline, old.topic, after))
+                          propose_new_topics(pipeline, old.topic, after), kind="late_mask")

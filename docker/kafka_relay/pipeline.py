@@ -44,6 +44,7 @@ class CheckRow:
     state: str
     found: str
     hint: str | None
+    kind: str | None = None  # where item and state don't tell
     place: str | None = None  # of the cause in the file
 
     def __str__(self) -> str:
@@ -134,7 +135,7 @@ class PipelineStep:
 
     def run_check(self, options: Options) -> list[CheckRow]:
         return [CheckRow(*row) for row in self.session.run(
-            "SELECT * FROM kafka.check('events', %s, options => %s)", self.name, options)]
+            "SELECT * FROM kafka.check_with_kinds('events', %s, options => %s)", self.name, options)]
 
     def list_refusals(self, options: Options) -> list[CheckRow]:
         return [row for row in self.run_check(options) if row.refuses_options()]

@@ -60,9 +60,9 @@ def compare_tables(before: State, after: State) -> Iterator[str]:
                 yield f'~ column "{column}" of table {name} is {verb}: {now} instead of {was}'
 
 
-def list_topics(outcome: Outcome, found: str) -> list[str]:
+def list_topics(outcome: Outcome, kind: str) -> list[str]:
     return [row.item.removeprefix("topic ") for row in outcome.rows
-            if row.item.startswith("topic ") and row.found == found and not OWN_NAMES.fullmatch(row.item)]
+            if row.kind == kind and not OWN_NAMES.fullmatch(row.item)]
 
 
 def describe_old_defaults(kept: Options) -> list[str]:
@@ -174,7 +174,7 @@ class Plan:
                 yield from (f"! warning {kind}: {reason}" for kind, reason in after.list_new_warnings(before))
             yield from (f"! auto_repair may send the rows of table {name} again" for name in outcome.repaired
                         if name in after.tables and name not in self.trial.leaving)
-        yield from (f"+ topic {topic}" for topic in list_topics(outcome, "it will be created") if topic not in gone)
+        yield from (f"+ topic {topic}" for topic in list_topics(outcome, "new_topic") if topic not in gone)
         origin = "SQL or by a former rule" if "table_rules" in before.options else "SQL"
         yield from (f"= set by {origin}, and stays: {line}" for line in outcome.set_by_sql)
         yield from describe_old_defaults(outcome.old_defaults)
@@ -196,12 +196,13 @@ class Plan:
         if not outcome.step.exists:
             rows = [row for row in outcome.rows if row.state == "warning" and row.item.startswith(("table", "topic"))]
         if not outcome.step.exists and not outcome.is_heir:
-            yield from warn_of_existing_topics(name, outcome.step.options, list_topics(outcome, "it exists"))
+            yield from warn_of_existing_topics(name, outcome.step.options, list_topics(outcome, "existing_topic"))
 
         # Options are judged by the tables, so all must be known. Only the source knows the excluded ones (excludes.py).
         if not self.trial.awaits_tables and not outcome.has_slip():
             rows += [row for row in outcome.rows if row.item.startswith("option ") and row.item != "option exclude"]
-        yield from (Problem(f'pipeline "{name}", {row.item}: {row.found}', hint=self.extend_hint(row)) for row in rows)
+        yield from (Problem(f'pipeline "{name}", {row.item}: {row.found}', hint=self.extend_hint(row), kind=row.kind)
+                    for row in rows)
 
     def extend_hint(self, row: CheckRow) -> str | None:
         if (self.trial.has_valid_relay and row.item.startswith("table ")

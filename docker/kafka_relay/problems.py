@@ -34,9 +34,11 @@ class Problem(Exception):
 
     status = 3
 
-    def __init__(self, message: str, detail: str | None = None, hint: str | None = None) -> None:
+    def __init__(self, message: str, detail: str | None = None, hint: str | None = None,
+                 kind: str | None = None) -> None:
+        """kind: what the warnings of many tables or words have in common, so that a plan shows only the first ones"""
         super().__init__(message)
-        self.message, self.detail, self.hint = message, detail, hint
+        self.message, self.detail, self.hint, self.kind = message, detail, hint, kind
 
     def __str__(self) -> str:
         return format_message("ERROR", self.message, self.detail, self.hint)

@@ -1,5 +1,4 @@
 """The warnings of what won't take effect, and of what a relay leaves out. They stay short for hundreds of tables."""
-import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 
@@ -61,12 +60,12 @@ def warn_of_unreadable(pipeline: str, tables: dict[str, SourceTable], store: str
 
 
 def shorten(warnings: Iterable[Problem]) -> Iterator[Problem]:
-    """Leaves out the later ones of many warnings that differ only in names and numbers."""
+    """Leaves out the later ones of many warnings of one kind."""
     counts: Counter[str] = Counter()
     for warning in warnings:
-        form = re.sub(r'"[^"]*"|\S*[._\d]\S*', "", warning.message)
-        counts[form] += 1
-        if counts[form] <= MAX_SHOWN:
+        if warning.kind:
+            counts[warning.kind] += 1
+        if not warning.kind or counts[warning.kind] <= MAX_SHOWN:
             yield warning
     if rest := sum(max(count - MAX_SHOWN, 0) for count in counts.values()):
         yield Problem(f"{rest} more warnings are like those above", hint='"kafka-relay plan --json" lists all.')

@@ -211,7 +211,7 @@ def warn_of_new_words(step: PipelineStep, present: Options, tables: list[str], o
             names = (session.fetch_list(LIST_COLUMN_NAMES, tables, step.name) if noun == "column"
                      else session.fetch_list(LIST_TABLE_NAMES, tables))
             yield from (Problem(f'pipeline "{step.name}": "{word}" in "{option}" matches no {noun}',
-                                hint=f"Correct it, unless it is for future {noun}s.")
+                                hint=f"Correct it, unless it is for future {noun}s.", kind=f"unmatched_{noun}")
                         for word in words if not list_matching(session, names, [word]))
 
 

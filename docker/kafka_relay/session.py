@@ -20,7 +20,7 @@ from . import __version__
 from .login import format_options, needs_server_user, read_script
 from .options import Options, drop_nulls
 from .problems import NoServer, Problem, format_message, log
-from .sql_hints import choose_hint
+from .sql_hints import REPORTS_WARNINGS, choose_hint
 
 Row = tuple[Any, ...]
 Facts = dict[str, Any]
@@ -39,7 +39,9 @@ class SqlProblem(Problem):
 
 class Notice(Problem):
     def __init__(self, notice: Diagnostic) -> None:
-        super().__init__(notice.message_primary or "", notice.message_detail, choose_hint(notice))
+        # That function sends one message for each kind of warning already.
+        place = None if notice.source_function == REPORTS_WARNINGS else f"{notice.source_file}:{notice.source_line}"
+        super().__init__(notice.message_primary or "", notice.message_detail, choose_hint(notice), place)
         self.item = notice.column_name or ""  # if it is a row of kafka.check() (tk_warn_of_rows)
 
 

@@ -65,6 +65,14 @@ AS 'MODULE_PATHNAME', 'tk_check' LANGUAGE C VOLATILE PARALLEL UNSAFE COST 100000
 COMMENT ON FUNCTION kafka.check(name, name, regclass[], name, jsonb) IS
 'looks at everything that create_pipeline() would need, here and in Kafka, and changes nothing; state: ok, warning or missing';
 
+CREATE FUNCTION kafka.check_with_kinds(server name, pipeline name DEFAULT NULL, tables regclass[] DEFAULT NULL,
+	publication name DEFAULT NULL, options jsonb DEFAULT '{}', OUT item text, OUT state text, OUT found text,
+	OUT hint text, OUT kind text)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'tk_check' LANGUAGE C VOLATILE PARALLEL UNSAFE COST 100000 ROWS 20;
+COMMENT ON FUNCTION kafka.check_with_kinds(name, name, regclass[], name, jsonb) IS
+'internal: kafka.check() for kafka-relay, which goes by "kind" where item and state don''t tell';
+
 -- "version" is that of Debezium. If it is null, the configuration's names tell.
 CREATE FUNCTION kafka.from_debezium(config text, server name, version text DEFAULT NULL) RETURNS SETOF text
 AS 'MODULE_PATHNAME', 'tk_from_debezium' LANGUAGE C VOLATILE PARALLEL UNSAFE ROWS 5;

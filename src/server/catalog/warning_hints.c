@@ -148,18 +148,15 @@ propose_remedy(const Subject *s, TkAdvice *advice)
 	return tk_warning_remedy(s->kind) == TK_REMEDY_RESYNC ? propose_rows(s, advice) : propose_deletes(s, advice);
 }
 
-/* The reason has the name that the table had, before its "but".  Another table may have that name by now. */
+/* Only the reason tells the warning apart, because another table may have the name by now. */
 const char *
 tk_make_nameless_hint(const TkDefinition *d, TkWarningKind kind, const char *reason)
 {
-	const char *but = strstr(reason, ", but ");
-
 	return psprintf("%s SELECT kafka.dismiss_warnings(pipeline, \"table\", kind) FROM kafka.warnings "
 					"WHERE pipeline = %s AND kind = '%s' AND starts_with(reason, %s).",
 					kind == TK_WARNING_UNMASKED_COPY ? "The topic may have these values in clear. To accept that," :
 					"The topic may have the only copy of these rows. To accept that they stay,",
-					quote_literal_cstr(d->name), tk_warning_name(kind),
-					quote_literal_cstr(but != NULL ? pnstrdup(reason, but - reason) : reason));
+					quote_literal_cstr(d->name), tk_warning_name(kind), quote_literal_cstr(reason));
 }
 
 /* Returns NULL if the usual remedy of the kind is the only one. */

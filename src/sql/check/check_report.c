@@ -11,7 +11,7 @@
 TkReportRow *
 tk_report_row(TkCheckReport *report, const char *item, const char *state, const char *found, const char *hint)
 {
-	TkReportRow *row = palloc(sizeof(TkReportRow));
+	TkReportRow *row = palloc0(sizeof(TkReportRow));
 
 	row->item = item;
 	row->state = state;

@@ -20,6 +20,7 @@ typedef struct TkReportRow
 	const char *state;
 	const char *found;
 	const char *hint;			/* NULL: there is nothing to do */
+	const char *kind;			/* what kafka-relay goes by, where item and state don't tell; otherwise NULL */
 } TkReportRow;
 
 typedef struct TkCheckReport

@@ -244,7 +244,7 @@ report_unsendable_rows(const TkPlannedPipeline *pipeline, const TkPlannedTable *
 	(void) tk_try_subtransaction(try_records, &trial);
 	MemoryContextSwitchTo(caller);
 	if (trial.problem != NULL)
-		tk_report_table_warning(pipeline, table,
+		tk_report_table_warning(pipeline, table, "unsendable_rows",
 								psprintf("%s. %s", trial.problem, consequence), pstrdup(trial.hint));
 	MemoryContextDelete(work);
 }
@@ -264,7 +264,7 @@ tk_plan_records_of_tables(const TkPlannedPipeline *pipeline)
 			continue;
 		report_unsendable_rows(pipeline, table);
 		if ((table->sent->operations & TK_OP_TRUNCATE) != 0 && is_compacted(table))
-			tk_report_table_warning(pipeline, table,
+			tk_report_table_warning(pipeline, table, "unsendable_truncate",
 									"its TRUNCATEs can't be sent, "
 									"because a compacted topic takes no record without a key",
 									psprintf("Use DELETE FROM %s instead.", tk_qualified_name(table->sent->relid)));

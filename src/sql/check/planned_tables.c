@@ -368,7 +368,10 @@ check_sent_table(void *arg)
 static void
 report_unsent(const TkPlannedPipeline *pipeline, const TkWarning *warning)
 {
-	(void) tk_report_row(pipeline->report, name_item(warning->table), TK_CHECK_WARNING, warning->reason, warning->hint);
+	TkReportRow *row = tk_report_row(pipeline->report, name_item(warning->table), TK_CHECK_WARNING, warning->reason,
+									 warning->hint);
+
+	row->kind = tk_warning_name(warning->kind);
 }
 
 static const TkDefinition *
@@ -492,15 +495,15 @@ report_missed_tables(const TablePlanning *planning)
  */
 
 void
-tk_report_table_warning(const TkPlannedPipeline *pipeline, const TkPlannedTable *table, const char *found,
-						const char *hint)
+tk_report_table_warning(const TkPlannedPipeline *pipeline, const TkPlannedTable *table, const char *kind,
+						const char *found, const char *hint)
 {
-	TkReportRow warning = {table->row->item, TK_CHECK_WARNING, found, hint};
+	TkReportRow warning = {table->row->item, TK_CHECK_WARNING, found, hint, kind};
 
 	if (strcmp(table->row->state, TK_CHECK_OK) == 0)
 		*table->row = warning;
 	else
-		(void) tk_report_row(pipeline->report, warning.item, warning.state, found, hint);
+		tk_report_row(pipeline->report, warning.item, warning.state, found, hint)->kind = kind;
 }
 
 /* If an existing pipeline's own publications make writes fail, report_findings() says so. */
@@ -536,7 +539,7 @@ report_refused_writes(const TkPlannedPipeline *pipeline, const TkPlannedTable *t
 			cause = "has a replica identity that " TK_GENERATED_MISFIT;
 			hint = for_generated;
 		}
-		tk_report_table_warning(pipeline, table,
+		tk_report_table_warning(pipeline, table, "refused_writes",
 								psprintf("%s %s, so PostgreSQL refuses its UPDATEs and DELETEs while it publishes them",
 										 name, cause), tk_direct_hint_to_source(leaf, hint));
 		return;
@@ -556,11 +559,15 @@ report_findings(const TkPlannedPipeline *pipeline, const TkPlannedTable *table, 
 							 psprintf("the relay does not copy these columns of table %s: %s",
 									  tk_qualified_name(entry->relid), generated), TK_GENERATED_HINT);
 	foreach(lc, tk_list_findings(table->sent))
-		tk_report_table_warning(pipeline, table, ((TkWarning *) lfirst(lc))->reason, ((TkWarning *) lfirst(lc))->hint);
+	{
+		const TkWarning *finding = (const TkWarning *) lfirst(lc);
+
+		tk_report_table_warning(pipeline, table, tk_warning_name(finding->kind), finding->reason, finding->hint);
+	}
 	if (problem != NULL && (entry->ignored_warnings & TK_WARNING_BIT(problem->kind)) == 0 &&
 		tk_problem_concerns(problem, entry->children ? tk_tables_below(list_make1_oid(entry->relid)) :
 							tk_leaves_of(entry->relid)))
-		tk_report_table_warning(pipeline, table, problem->reason, problem->hint);
+		tk_report_table_warning(pipeline, table, tk_warning_name(problem->kind), problem->reason, problem->hint);
 }
 
 /* A parent's review depends on which of its children are sent, so it comes when all tables are judged. */

@@ -18,7 +18,7 @@ extern void tk_plan_tables(TkPlannedPipeline *pipeline, const List *given);
 extern void tk_forget_assumptions(void);
 
 /* Reports a problem of a table that create_pipeline() accepts. */
-extern void tk_report_table_warning(const TkPlannedPipeline *pipeline, const TkPlannedTable *table, const char *found,
-									const char *hint);
+extern void tk_report_table_warning(const TkPlannedPipeline *pipeline, const TkPlannedTable *table, const char *kind,
+									const char *found, const char *hint);
 
 #endif							/* TK_PLANNED_TABLES_H */

@@ -659,7 +659,8 @@ look_at_topic(const Survey *s, const TkTopicSurvey *t, const char *ids, bool pro
 				progress ? "Create a topic with one partition and cleanup.policy=compact, and name it in the option progress_topic." :
 				CHANGE_TOPIC_OPTION);
 	else
-		add_row(s, item, TK_CHECK_OK, t->exists ? "it exists" : "it will be created", NULL);
+		tk_report_row(s->plan.report, item, TK_CHECK_OK, t->exists ? "it exists" : "it will be created", NULL)->kind =
+			t->exists ? "existing_topic" : "new_topic";
 }
 
 /* Kafka acknowledges the records of a topic with one replica before they are on a disk. */
@@ -1055,10 +1056,16 @@ return_rows(const Survey *s)
 	foreach(lc, s->report.rows)
 	{
 		const TkReportRow *row = (const TkReportRow *) lfirst(lc);
-		Datum		values[4] = {CStringGetTextDatum(row->item), CStringGetTextDatum(row->state),
-		CStringGetTextDatum(row->found), row->hint != NULL ? CStringGetTextDatum(row->hint) : (Datum) 0};
-		bool		nulls[4] = {false, false, false, row->hint == NULL};
+		const char *texts[] = {row->item, row->state, row->found, row->hint, row->kind};
+		Datum		values[lengthof(texts)];
+		bool		nulls[lengthof(texts)];
 
+		/* Only kafka.check_with_kinds() has the last column. */
+		for (size_t i = 0; i < lengthof(texts); i++)
+		{
+			nulls[i] = texts[i] == NULL;
+			values[i] = nulls[i] ? (Datum) 0 : CStringGetTextDatum(texts[i]);
+		}
 		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
 	}
 }

@@ -169,7 +169,10 @@ class GuardsTest(unittest.TestCase):
         self.before.written_topics = {"topic": 1}
         warning, = warn_of_late_masks("p", self.before, self.after)
         self.assertRegex(str(warning), r'(?s)topic "topic" keeps .* "name" truncated to 2\n.*'
-                                       r"""table t the option "topic: topic-2".*resync\('p', 't'\).*delete topic""")
+                                       r"""table t the option "topic: topic-2"(?!.*resync).*delete topic""")
+        self.after.options = {**self.after.options, "auto_repair": "off"}
+        warning, = warn_of_late_masks("p", self.before, self.after)
+        self.assertIn("SELECT kafka.resync('p', 't')", str(warning))
         self.after.written_topics = {"topic": 1}
         self.assertEqual(list(warn_of_late_masks("p", self.after, self.before)), [])
 

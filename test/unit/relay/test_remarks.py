@@ -31,6 +31,7 @@ class WarningsTest(unittest.TestCase):
         self.assertEqual(list(warn_of_existing_topics("p", ["topic_config"], [])), [])
 
     def test_similar_warnings_hide_no_other_one(self):
-        warnings = [*(Problem(f"table public.t{n} has no key") for n in range(500)), Problem("table s.x is too wide")]
+        warnings = [*(Problem(f"table public.t{n} has no key", kind="no_key") for n in range(500)),
+                    Problem("table s.x is too wide", kind="unsendable_rows")]
         self.assertEqual([each.message for each in shorten(warnings)][4:], [
             "table public.t4 has no key", "table s.x is too wide", "495 more warnings are like those above"])
