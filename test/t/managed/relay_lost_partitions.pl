@@ -29,8 +29,10 @@ sub start_sending
 
 	create_relay($relay, 'lp', $source,
 		q(include => 'public\..*', options => '{"store": "public.stored", "confirm": "kafka", "adopt": true}'));
+
+	# An automatic repair would settle the warnings before the test reads them.
 	create_pipeline($relay, 'lp', tables => ['named'], settle => 0, options => {
-		include => 'public\..*', resend_history => \0, topic_partitions => 1,
+		include => 'public\..*', auto_repair => 'off', topic_partitions => 1,
 		tables => { outbox => { route => 'outbox' }, brief => \%masked, passed => \%masked }, %options });
 	return;
 }
