@@ -20,6 +20,7 @@
 #include "utils/timestamp.h"
 
 #include "server/catalog/kept_keys.h"
+#include "server/catalog/warning_messages.h"
 #include "server/catalog/warnings.h"
 #include "server/oids.h"
 #include "server/relayed/relay_copies.h"
@@ -138,6 +139,8 @@ choose_warnings(Facts *facts, Oid relid)
 
 		if ((kind & wanted) == 0 || ((kind & tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE)) != 0 &&
 									 strcmp(tk_get_text(lfirst(lc), "topic"), facts->topic) != 0))
+			continue;
+		if ((tk_load_traits(lfirst(lc)) & TK_TRAIT_CHOSEN) != 0)
 			continue;
 		if ((kind & TK_WARNINGS_OF_KEYS_ONLY) == 0 && was_tried_with(lfirst(lc), facts->signature_of_options))
 			continue;
@@ -346,7 +349,8 @@ tk_may_ask_for_repair(int32 pipeline_id, const TkRow *warning)
 	const TkDefinition *d;
 	const TkTableEntry *entry;
 
-	if (DatumGetInt32(tk_get_value(warning, "pipeline_id")) != pipeline_id || (kind & tk_verifiable_kinds()) == 0)
+	if (DatumGetInt32(tk_get_value(warning, "pipeline_id")) != pipeline_id || (kind & tk_verifiable_kinds()) == 0 ||
+		(tk_load_traits(warning) & TK_TRAIT_CHOSEN) != 0)
 		return false;
 	if ((kind & TK_WARNINGS_OF_KEYS_ONLY) == 0)
 		return true;

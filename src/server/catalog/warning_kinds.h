@@ -110,7 +110,9 @@ typedef enum TkWarningTrait
 	/* These three are about the hint, and go when it is replaced. */
 	TK_TRAIT_IDENTITY_HINT = 16,	/* it proposes a replica identity by the table's present indexes */
 	TK_TRAIT_SECOND_FORMAT = 32,	/* it is from tk_advise_on_second_format() */
-	TK_TRAIT_KEYLESS_HINT = 64	/* a key would allow a simpler one */
+	TK_TRAIT_KEYLESS_HINT = 64, /* a key would allow a simpler one */
+
+	TK_TRAIT_CHOSEN = 128		/* the user has asked for this outcome, so no automatic repair undoes it */
 } TkWarningTrait;
 
 /* Words of the reasons and hints that have these traits */

@@ -92,7 +92,7 @@ warn_of_missing_rows(const TkDefinition *d, List *leaves)
 	foreach(lc, leaves != NIL ? tk_find_sent_tables(d, tk_tables_above(leaves)) : NIL)
 	{
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
-		TkWarning	warning = {.kind = TK_WARNING_ROWS_MISSING,.table = table->relid};
+		TkWarning	warning = {.kind = TK_WARNING_ROWS_MISSING,.table = table->relid,.traits = TK_TRAIT_CHOSEN};
 
 		warning.members = tk_oids_in_set(tk_sent_leaves(table), leaves);
 		warning.reason = psprintf("the snapshot of table %s was cancelled, so its topic may lack rows",

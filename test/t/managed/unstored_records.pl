@@ -165,8 +165,9 @@ is(list_keys('ur_none.public.many'), '5', 'without a snapshot only the change co
 $relay->stop;
 cmp_ok(count_scanned($source, 'many'), '<', 10, '... and nothing has scanned the table');
 $relay->start;
+catch_up($relay);
 
-# One range is held when the snapshot is cancelled.
+# One range is held when the snapshot is cancelled. No other read may be under way, because all share the rate.
 query($relay, q(ALTER SYSTEM SET transactional_kafka.max_read_rate = '1kB'));
 $relay->reload;
 create_pipeline($relay, 'ur_cancel', tables => ['many'], settle => 0, options => { topic_partitions => 1 });

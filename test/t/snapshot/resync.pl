@@ -153,6 +153,9 @@ all_sent($node, 're_big');
 is(query($node, q(SELECT count(*) FROM kafka.stat_progress_snapshots)), '0', '… and ends the copy');
 my $copied = grep { value($_)->{op} eq 'r' } consume('re_big.public.big');
 cmp_ok($copied, '<', 6000, '… before its end');
+settle($node, 're_big');
+is(query($node, q(SELECT kind FROM kafka.warnings WHERE pipeline = 're_big' AND kind = 'rows_missing')), 'rows_missing',
+	'… and no automatic repair takes the cancelled rows up');
 
 #
 # An option that changes the records lets an unfinished copy begin again
