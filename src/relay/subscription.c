@@ -51,7 +51,8 @@ guard_subscription(PlannedStmt *pstmt, const char *text, bool read_only, Process
 	const AlterSubscriptionStmt *stmt = (const AlterSubscriptionStmt *) pstmt->utilityStmt;
 	ProcessUtility_hook_type next = previous_hook != NULL ? previous_hook : standard_ProcessUtility;
 
-	if (IsA(stmt, AlterTableStmt))
+	/* While an update's script runs, the catalog may still lack columns. */
+	if (IsA(stmt, AlterTableStmt) && !tk_runs_own_script())
 		tk_guard_old_rows((const AlterTableStmt *) pstmt->utilityStmt);
 	if (IsA(stmt, AlterSubscriptionStmt) && would_refresh(stmt) && tk_is_own_subscription(stmt->subname))
 		ereport(stmt->publication != NIL ? ERROR : NOTICE,

@@ -13,8 +13,8 @@ use Exporter qw(import);
 
 our @EXPORT_OK = qw(settle);
 
-# Each try has a short timeout, so that a pipeline that begins to retry is noticed. The library also works on the
-# catalogs of 1.1 and 1.0, which lack the function, and in 1.0 the view too.
+# Each try has a short timeout, so that a pipeline that begins to retry is noticed. The released binaries of 1.1 and
+# 1.0 lack the function, and those of 1.0 the view too.
 my @tries = (
 	q(SELECT kafka.wait_for_snapshots(%1$s, timeout => '1s')),
 	q(SELECT kafka.wait_for(pipeline => %1$s, timeout => '1s') AND )
