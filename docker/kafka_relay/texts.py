@@ -1,4 +1,5 @@
 """Reads the bytes of files, and decodes those that no parser takes as bytes."""
+import json
 from pathlib import Path
 
 from .problems import Problem
@@ -23,10 +24,11 @@ def read_bytes(path: Path, origin: str, limit: int = MAX_SIZE) -> bytes:
 def decode_text(data: bytes, origin: str) -> str:
     """Returns the text without a byte order mark, with LF for CRLF, and without the last line ends."""
     try:
-        text = data.decode("utf-8-sig")
+        text = data.decode(json.detect_encoding(data))
     except UnicodeDecodeError as error:
         line = error.object.count(b"\n", 0, error.start) + 1
-        raise Problem(f"{origin} can't be decoded as UTF-8 in line {line}", hint=ENCODING_HINT) from None
+        raise Problem(f"{origin} can't be decoded as {error.encoding.upper()} in line {line}",
+                      hint=ENCODING_HINT) from None
     if "\0" in text:
         raise Problem(f"{origin} has the character U+0000", hint=ENCODING_HINT)
     return text.replace("\r\n", "\n").rstrip("\r\n")

@@ -71,6 +71,13 @@ class SettingsTest(unittest.TestCase):
         for content in ("\ufeff" + FIRST, FIRST.replace("\n", "\r\n"), FIRST.encode("utf-16"), as_json):
             self.assertEqual(self.summarize(content), self.summarize(FIRST))
 
+    def test_a_secret_and_properties_may_have_a_byte_order_mark(self):
+        for encoding in "utf-8-sig", "utf-16":
+            self.write("key", "h\xe4sh\r\n".encode(encoding))
+            self.write("client", "client.id=h\xe4sh\r\n".encode(encoding))
+            kafka = self.read_kafka(FIRST + "  mask_key: {file: key}\n  file: client\n")
+            self.assertEqual((kafka["mask_key"], kafka["client.id"]), ("h\xe4sh", "h\xe4sh"))
+
     def test_a_file_that_cannot_be_decoded_is_named(self):
         path = self.write("latin", b"sasl.password=hush\xe4")
         self.assert_refused("relay.yaml can't be decoded as UTF-8", FIRST.encode() + b"  mask_key: hush\xe4\n")
