@@ -17,7 +17,7 @@ READ_OPTIONS = {
              "WHERE srvname = 'events' AND usename = current_user",
 }
 INVALID_OPTION_NAME = "HV00D"
-CODEC = "compression.type"
+CODEC, DEFAULT_CODEC = "compression.type", "lz4"
 
 FIND_WAITING_FOR_KEY = """
 SELECT 1 FROM kafka.pipeline p JOIN kafka.relay_heir h USING (pipeline_id), kafka.relay_list_lost(p.name, 'pipeline')
@@ -77,8 +77,9 @@ class Cluster:
                 for holder in CATALOGS for name, value in self.find_changes(holder).items()]
 
     def list_set_by_sql(self) -> list[str]:
+        wanted = self.wanted | {SERVER: {CODEC: DEFAULT_CODEC} | self.wanted[SERVER]}
         return [name for holder in CATALOGS for name, value in self.present[holder].items()
-                if value != self.wanted[holder].get(name) and name not in self.find_changes(holder)]
+                if value != wanted[holder].get(name) and name not in self.find_changes(holder)]
 
     def list_objections(self) -> list[Objection]:
         """After a lost volume a wrong mask_key has made no hash, because the pipelines wait for the former key."""

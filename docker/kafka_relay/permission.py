@@ -86,10 +86,10 @@ class Refusal(Problem):
         """groups: what isn't allowed, by the codes for the file. code: for --allow"""
         codes = ", ".join(groups)
         in_file = f'add {codes} to the file\'s list "allow"' if has_key else f'write "allow: [{codes}]" into the file'
-        super().__init__("the file has changes that need your permission",
+        super().__init__("the settings have changes that need your permission",
                          "\n".join(text for group in groups.values() for text in list_texts(group)),
-                         f"Correct the file. If you want these changes, {in_file}, or add {','.join(groups)} to the "
-                         f"variable RELAY_ALLOW, or run: kafka-relay apply --allow {code}")
+                         f"Correct the settings. If you want these changes, {in_file}, or add {','.join(groups)} to "
+                         f"the variable RELAY_ALLOW, or run: kafka-relay apply --allow {code}")
         self.groups, self.code = groups, code
 
 

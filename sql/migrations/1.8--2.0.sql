@@ -61,6 +61,10 @@ UPDATE kafka.warning SET traits = (kind = 'not_sent' AND reason LIKE 'the key of
 	+ 64 * (hint LIKE '%because a repair needs a key%' OR hint LIKE '%Let the relay store the table: %')::integer
 WHERE traits IS NULL;
 
+-- "resync_after_rewrite" becomes "auto_repair", which must not take up the warnings that are open (TK_TRAIT_CHOSEN).
+UPDATE kafka.warning w SET traits = traits | 128 FROM kafka.pipeline p
+WHERE p.pipeline_id = w.pipeline_id AND (p.options ->> 'resync_after_rewrite')::boolean AND NOT p.options ? 'auto_repair';
+
 -- Version 1.4 has noted a type that the relay can't have only in the text of the obstacle.
 UPDATE kafka.relay_table SET description = description || '{"lacks_type": true}'
 WHERE obstacle LIKE '%can''t have its type%' AND description #> '{missing_types, 0}' IS NULL;

@@ -336,7 +336,9 @@ CAUSE(APPLY_BUSY, "apply_busy",
 CAUSE(NOTES_FAIL, "notes_fail", "The relay tries again by itself.")
 CAUSE(PIPELINE_BEHIND, "pipeline_behind", "The view kafka.pipelines says what that pipeline waits for.")
 CAUSE(PIPELINE_HOLDS_WAL, "pipeline_holds_wal", "The view kafka.pipelines says what that pipeline waits for. To let "
-	  "the relay's disk keep the changes instead, CALL kafka.alter_relay($name, options => '{\"confirm\": \"disk\"}').")
+	  "the relay's disk keep the changes instead, CALL kafka.alter_relay($name, options => '{\"confirm\": \"disk\"}').",
+	  SET("The pipeline's state says what it waits for. To let the relay's disk keep the changes instead",
+		  "{\"source\": {\"confirm\": \"disk\"}}"))
 CAUSE(STANDBYS_HOLD_WAL, "standbys_hold_wal", "The view kafka.pipelines says which standbys are awaited.")
 CAUSE(RELIES_ON_DISK, "relies_on_disk", "Keep the relay's disk until the pipelines have caught up.")
 CAUSE(SOURCE_UPDATE_FAILS, "source_update_fails", "$advice", SCRIPT_STEP)

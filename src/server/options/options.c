@@ -216,7 +216,7 @@ static const struct
 }			removed_options[] = {
 	{"oversize", "Use the option \"undeliverable\", which takes the same values."},
 	{"resync_after_rewrite",
-	"Leave the option out. The option \"auto_repair\", which is on by default, sends the rewritten rows."}
+	"Use the option \"auto_repair\" with \"rows\" or \"all\", which is the default of a new pipeline."}
 };
 
 /* Is the option's field inside this member of TkPipelineOptions? */

@@ -312,8 +312,7 @@ query($relay, q(CALL kafka.pause('boxed')));
 $source->stop;
 like(run_script(['apply']), qr/^0: .*agree with the variables/s,
 	'a start with the same source and patterns needs no source');
-is(query($relay, q(SELECT options ->> 'snapshot' FROM kafka.pipelines)), 'initial',
-	'snapshots are back without "none"');
+is(query($relay, q(SELECT options ? 'snapshot' FROM kafka.pipelines)), 'f', 'snapshots are back without "none"');
 $container->health_becomes(qr/^1: unhealthy\nrelay "boxed": retrying: .*\npipeline "boxed": stopped/,
 	'the check shows both states');
 

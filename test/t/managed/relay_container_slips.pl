@@ -239,7 +239,7 @@ like($second->run_script(['apply']), qr/^3: .*DETAIL: [^\n]*staff would be sent,
 $second->lose_volume;
 $second->write_file($file =~ s/ +exclude: public..staff\n//r);
 $second->start;
-$second->log_shows(qr/"twice_masked": "exclude" no longer has "public..staff".*Correct the file/s,
+$second->log_shows(qr/"twice_masked": "exclude" no longer has "public..staff".*Correct the settings/s,
 	'an empty volume names a slip in the file');
 unlike($second->read_log, qr/agree with the file/, 'the log does not claim that such a file is applied');
 $second->write_file($file);

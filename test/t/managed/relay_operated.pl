@@ -1,6 +1,7 @@
-# An operator follows doc/reference.md and doc/debezium.md while an application writes: a first copy with restarts, a
-# takeover from the real Debezium, migrations, a new password, and a failover of the source. A consumer must then have
-# each change and each event once and in order, and the source's rows. TK_ROWS is the size of the large table.
+# An operator follows doc/reference.md and doc/debezium.md while an application writes: a relay's first copy of the
+# tables that it stores, with restarts, a takeover from the real Debezium, migrations, a new password, and a failover of
+# the source. A consumer must then have each change and each event once and in order, and the source's rows. TK_ROWS is
+# the size of the large table.
 use strict;
 use warnings;
 
@@ -130,7 +131,7 @@ store_password('first');
 $source->safe_psql('postgres', query($relay, "SELECT kafka.prepare_source_sql('metering', 'relay', $patterns)"));
 my $address = sprintf 'postgresql://relay@127.0.0.1:%d,127.0.0.1:%d/postgres?target_session_attrs=primary&passfile=%s',
   $source->port, $standby->port, $passfile;
-my $create = "CALL kafka.create_relay('metering', '$address', $patterns)";
+my $create = "CALL kafka.create_relay('metering', '$address', $patterns, options => '{\"store\": true}')";
 limit_reads($rows);
 my $call = background_sql($relay, $create);
 my $done = await_rows($rows / 10);
@@ -155,7 +156,7 @@ my $offset = $worker->stop;
 await_writes();
 query($relay, qq(SELECT kafka.alter_pipeline('metering', '{"start_offset": $offset}')));
 query($source, q(SELECT pg_drop_replication_slot('debezium')));
-query($relay, q(SELECT kafka.alter_pipeline('metering', '{"include": "public[.].*", "auto_repair": "all"}')));
+query($relay, q(SELECT kafka.alter_pipeline('metering', '{"include": "public[.].*", "auto_repair": null}')));
 catch_up($relay);
 
 note 'the migrations';

@@ -137,6 +137,9 @@ SELECT 1, 0, kind, 0, 't', reason, hint, now(), now(), '0/0', false FROM (VALUES
 	('not_sent', 'the key of table t needs column "c", so its updates and deletes are not sent', ''),
 	('redefined', 'table t has another format', 'Another format needs new subjects, so keep the old one.'),
 	('truncated', 'table t was truncated', 'Repair it.')) w (kind, reason, hint);
+UPDATE kafka.pipeline SET options = '{"resync_after_rewrite": true}' WHERE name = 'p2';
+INSERT INTO kafka.warning (pipeline_id, "table", kind, member, topic, reason, hint, since, latest, lsn, dismissed)
+VALUES (2, 0, 'rows_missing', 0, 't', 'table t has a wider filter', '', now(), now(), '0/0', false);
 $update;
 SQL
 is(query($node, 'SELECT cause, hint FROM kafka.pipelines ORDER BY pipeline', database => 'worded') . "\n", <<'ROWS',
@@ -149,8 +152,8 @@ ROWS
 is( query($node, q(SELECT array_agg(sticky_position ORDER BY pipeline_id) FROM kafka.pipeline_state),
 		database => 'worded'),
 	'{NULL,1/10000000,2/20000000,NULL}', 'a stored gap gets the position of its hint');
-is(query($node, 'SELECT array_agg(traits ORDER BY kind) FROM kafka.warning', database => 'worded'),
-	'{5,32,0}', 'a stored warning gets its traits');
+is(query($node, 'SELECT array_agg(traits ORDER BY pipeline_id, kind) FROM kafka.warning', database => 'worded'),
+	'{5,32,0,128}', 'a stored warning gets its traits, and is left to the user if the update turns repairs on');
 is( query($node, q(SELECT has_function_privilege('app', 'kafka.live()', 'EXECUTE'),
 		has_function_privilege('keeper', 'kafka.live()', 'EXECUTE')), database => 'worded'),
 	't|f', 'a function that gets more columns keeps its privileges');
