@@ -4,6 +4,7 @@ use warnings;
 
 use IPC::Run ();
 use JSON::PP ();
+use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
@@ -11,10 +12,7 @@ my $node = new_node('main');
 my $rows = '"children": false, "generated_columns": false, "set_replica_identity": false';
 my $all  = qq("compact_topics": false, $rows);
 my $old  = qq("follow": "table", "auto_repair": "off", "resend_history": true, $all);
-my $reset = <<'SQL';
-SELECT kafka.alter_pipeline(name, (SELECT jsonb_object_agg(key, 'null'::jsonb) FROM jsonb_each(old_defaults)))
-FROM kafka.pipeline WHERE old_defaults <> '{}'
-SQL
+my ($reset) = read_section('../CHANGELOG', 'Take the new defaults') =~ /^```sql\n(.*?)^```/ms;
 
 sub is_json
 {

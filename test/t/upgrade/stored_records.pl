@@ -484,16 +484,28 @@ SQL
 	return;
 }
 
+#
+# Version 1.8: its two options, on a table of an earlier version
+#
+$pipelines{'1.8'} = {
+	column_types => { tables => ['accounts'], options => { schemas => $true, column_types => $true } },
+	microseconds => { tables => ['accounts'], options => { time_precision => 'microseconds' } },
+	milliseconds => { tables => ['accounts'], options => { format => 'avro', time_precision => 'milliseconds' } } };
+
+# Returns the options that an earlier release's pipeline has after the update.
+sub convert_options
+{
+	my $given = quote(JSON::PP->new->ascii->encode($_[0]));
+
+	return JSON::PP::decode_json(query($node, "SELECT options FROM kafka.convert_options('heir', $given, '{}')"));
+}
+
 # A binary that stores its records is compared with those of the releases before it.
 my @versions = grep { !$storing || $_ le $storing } sort keys %pipelines;
 my @names = map { sort keys %{ $pipelines{$_} } } @versions;
 my $has_1_3 = $versions[-1] ge '1.3';
 my $has_1_6 = $versions[-1] ge '1.6';
 my $has_1_7 = $versions[-1] ge '1.7';
-
-# The records were made with the defaults of their time.
-my %former_defaults = $storing ? () : (toast => 'placeholder', generated_columns => \0, children => \0,
-	compact_topics => \0);
 
 create_tables_of_1_3() if $has_1_3;
 create_tables_of_1_6() if $has_1_6;
@@ -503,9 +515,10 @@ foreach my $version (@versions)
 	foreach my $name (sort keys %{ $pipelines{$version} })
 	{
 		my $pipeline = $pipelines{$version}{$name};
+		my $options = { topic_partitions => 3, %{ $pipeline->{options} } };
 
 		create_pipeline($node, "stored_$name", tables => $pipeline->{tables}, settle => 0,
-			options => { topic_partitions => 3, %former_defaults, %{ $pipeline->{options} } });
+			options => $storing ? $options : convert_options({ toast => 'placeholder', %$options }));
 	}
 }
 settle($node, "stored_$_") foreach @names;
