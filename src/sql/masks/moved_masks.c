@@ -23,6 +23,7 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/journal.h"
+#include "server/catalog/proposals.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
@@ -258,7 +259,7 @@ tell_of_held_partition(const TkDefinition *d, Oid relid, bool hides)
 				(errmsg("pipeline \"%s\" does not send the detached partition %s", d->name, tk_qualified_name(relid)),
 				 hides ? errdetail("Its former parent hid columns or rows.") : 0,
 				 errhint("If the table stays in use, add it%s: %s.", hides ? " with options that hide them" : "",
-						 tk_propose_return(d, relid, NULL, tk_no_options()))));
+						 hides ? tk_propose_return(d, relid, NULL, tk_no_options()) : tk_propose_adding(d, relid, NULL))));
 	tk_end_section(&saved);
 }
 

@@ -101,14 +101,17 @@ await_sent();
 foreach my $root (qw(passed stored))
 {
 	is(list_ids($root), 'r10 c11 c21 c41', "$root: the root's topic gets each change of its partitions once");
-	is(list_ids("${root}_1"), 'c12', "$root: the detached table's topic gets only the later change");
+	is(query($relay, "SELECT topic FROM kafka.written_topic WHERE topic ~ '${root}_'"), '',
+		"$root: the detached tables get no topic");
 }
 is(list_ids('born'),     'c1',  'a new table gets no snapshot if the slot has all its rows');
 is(list_ids('reborn'),   'r1',  'a new table gets a snapshot if a migration has changed its rows');
-is(list_ids('stored_2'), 'c22', 'DETACH CONCURRENTLY is followed too');
+is(query($relay, 'TABLE stored_2 ORDER BY id') =~ s/[|].*//gr, "21\n22", 'DETACH CONCURRENTLY is followed too');
 is(query($relay, 'SELECT count(*) FROM stored_1'), 3, "the detached table's copy is stored, as its root is");
-is(list_ids('unreported') . ', ' . list_ids('unreported_1'), 'r10 c11, c12', 'the survey finds an unreported DETACH');
+is(list_ids('unreported'), 'r10 c11', 'the survey finds an unreported DETACH');
 is(list_ids('brief'), 'r10 c31', "the root's topic gets the change of a partition that has come and gone");
+query($relay, "SELECT kafka.add_table('lp', '$_')") foreach qw(brief_3 passed_1);
+await_sent();
 like(join('', list_changes("lp.public.$_")), qr/\A(?!.*secret).*aggregateid/, "$_ keeps its root's mask")
   foreach qw(brief_3 passed_1);
 is(scalar(() = consume('outbox.event.lp')), 4, 'each event of an outbox comes once');
@@ -116,7 +119,7 @@ is(query($relay, q(SELECT "table" FROM kafka.pipeline_tables WHERE "table"::text
 	'', "the outbox's former partitions stay out");
 is(list_warned('not_sent'), '', 'they leave no warning');
 is(query($relay, q(SELECT topic FROM kafka.written_topic WHERE topic ~ 'outbox_')), '', 'no topic has their rows');
-is(list_warned('skipped'), 'dropped_busy reborn widened widened_1',
+is(list_warned('skipped'), 'dropped_busy reborn widened',
 	'only the tables whose topics lack a change, or have one of the former root, get "skipped"');
 is(list_warned('partition_removed'), 'brief dropped dropped_busy passed stored unreported',
 	'a warning tells of the rows that stay in a topic');
@@ -144,6 +147,8 @@ sub detach
 
 	query($source, 'ALTER TABLE ' . s/_\d//r . " DETACH PARTITION $_") foreach @partitions;
 	await_note($_, 'copy', q(NOT note ? 'attached')) foreach @partitions;
+	query($relay, "SELECT kafka.add_table('lp', '$_')") foreach grep { !/outbox/ } @partitions;
+	await_note($_, 'copy', q(note ? 'root')) foreach grep { !/outbox/ } @partitions;
 	return;
 }
 

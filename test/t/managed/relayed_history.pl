@@ -75,7 +75,8 @@ sub has_sent
 			my $place = "$pipeline.$schema";
 
 			$got{$place} = take_ids("$place.$table") . '; ' . list_warnings($pipeline, "$schema.$table");
-			$expected{$place} = "$ids; " . ($stays->{$place} // $stays->{$pipeline} // '');
+			$expected{$place} = (ref $ids ? $ids->{$schema} // $ids->{relayed} : $ids) . '; ' .
+			  ($stays->{$place} // $stays->{$pipeline} // '');
 		}
 	}
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
@@ -146,9 +147,9 @@ has_sent('unreported', '1 2 3', { history_cut => 'rewritten' },
 has_sent('labelled', '1 2 3', { history_cut => 'label_renamed' },
 	'a renamed label sends only the rows that the topic has, and its warning stays if others have expired');
 has_sent('widened', '', { 'history_cut.unstored' => 'skipped' }, 'a key of a wider type sends nothing');
-has_sent('rekeyed', join(' ', -3 .. -1, 101 .. 120),
+has_sent('rekeyed', { direct => join(' ', 101 .. 120), relayed => join(' ', -3 .. -1, 101 .. 120) },
 	{ history_cut => 'skipped', 'history_cut.direct' => 'key_changed' },
-	'new keys send all rows, and delete the old keys that have not expired');
+	'new keys send all rows, and only a relay takes old keys of the same form for deleted rows');
 has_sent('gapped', join(' ', 1 .. 19), { history_cut => 'skipped', 'history_cut.direct' => 'redefined' },
 	'a rewrite with lost changes sends all rows, and its warning stays because the deleted key has expired');
 has_sent('parts_1', '', {}, 'a detached partition gets no snapshot');

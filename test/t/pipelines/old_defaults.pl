@@ -33,6 +33,8 @@ foreach my $case (
 	[ 'removed options without an effect', 'stored',
 		'{"oversize": "dead_letter", "undeliverable": "fail", "resync_after_rewrite": false}',
 		'{}', $old, '"snapshot": "none", "undeliverable": "fail"' ],
+	[ 'a pipeline that deletes keys', 'stored', '{"auto_repair": "all"}', '{}',
+		$old =~ s/"auto_repair": "off"/"auto_delete": []/r, '"snapshot": "none", "auto_repair": "all"' ],
 	[ 'a successor that SQL creates', 'heir', '{}', '{}', $old ],
 	[ 'a successor in a container', 'container', '{}', '{}', qq("auto_delete": [], $all) ],
 	[ 'a successor that spells an old default out', 'container', '{"children": false}', '{}',

@@ -284,6 +284,7 @@ subtest 'renames and DETACH' => sub {
 		INSERT INTO cards VALUES (1, 'private', 'private');
 		ALTER SCHEMA old RENAME TO new; INSERT INTO new.keys VALUES (1, 'private');
 		ALTER TABLE calls DETACH PARTITION calls_1; COMMIT));
+	in_both(q(SELECT kafka.add_table(pipeline, 'calls_1') FROM kafka.pipelines));
 	migrate(q(UPDATE calls_1 SET pin = 'private too'));
 	last_is('cards', { id => 1, a => '*', b => '*' }, 'renamed columns');
 	last_is($_, { id => 1, pin => '*' }, "$_ has had another name") foreach qw(new.keys calls_1);

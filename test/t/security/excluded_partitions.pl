@@ -83,15 +83,15 @@ sub keeps_out
 	my ($who) = @_;
 
 	is(list_tables('kafka.pipeline_tables'),
-		'cards_new logins_new outbox outbox_new visits visits_1 visits_2 visits_3 visits_34 visits_4 visits_new',
-		"$who sends only new tables and the partitions of an ordinary sent table");
+		'cards_new logins_new outbox outbox_new visits visits_new', "$who sends no detached partition");
 	is(list_tables($copied_logins), 'logins_new', "$who copies no former partition of the table that it excludes");
 	return;
 }
 
 my $held_back = q(kafka.pipeline_table WHERE dropped_at = '0/0');
 my $warned    = q(kafka.warnings WHERE kind IN ('not_sent', 'kept_hidden'));
-my $held      = 'cards_1 cards_2 cards_3 cards_34 cards_4 outbox_1 outbox_2 outbox_3 outbox_34 outbox_4';
+my $held      = 'cards_1 cards_2 cards_3 cards_34 cards_4 outbox_1 outbox_2 outbox_3 outbox_34 outbox_4 '
+  . 'visits_1 visits_2 visits_3 visits_34 visits_4';
 
 keeps_out('the relay');
 is(list_tables($held_back), $held, 'the pipeline keeps each partition out');
@@ -108,6 +108,7 @@ start_sending();
 keeps_out('its successor');
 is(list_tables($held_back), $held =~ s/cards_4\K/ cards_5/r, 'a partition that was detached meanwhile stays out too');
 is(list_tables($warned), '', 'the successor warns of no detached partition');
+query($relay, "SELECT kafka.add_table('xp', 'visits_$_')") foreach 1 .. 4, 34;
 is(query($relay, q(SELECT count(*) FROM kafka.pipeline_columns
 	WHERE "table"::text ~ '^visits_\d' AND "column" = 'payload' AND sent_as <> 'clear')),
 	5, 'they keep the mask of a rule');

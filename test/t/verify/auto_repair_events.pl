@@ -47,10 +47,11 @@ ALTER TABLE s.c2 RENAME TO c;
 ALTER TABLE s.d RENAME id TO nr;
 ALTER TABLE s.d RENAME TO d2;
 SQL
-	becomes($node, <<"SQL", '', "$policy: the warnings about the present topics are settled");
-SELECT w."table", kind, auto_repair FROM kafka.warning w JOIN kafka.pipeline_tables t USING (topic)
-WHERE pipeline = '$name'
+	becomes($node, <<"SQL", "$name.b|t\n$name.c|t", "$policy: only the warnings of new keys stay");
+SELECT t."table"::text, bool_and(coalesce(auto_repair ~ 'the old keys', false))
+FROM kafka.warning w JOIN kafka.pipeline_tables t USING (topic) WHERE pipeline = '$name' GROUP BY 1 ORDER BY 1
 SQL
+	query($node, "CALL kafka.repair('$name', '$name.$_', delete_stale => true)") foreach qw(b c);
 	is_mirrored($node, "$name.$name.$_", "TABLE $name.$_", "... and table $_ equals its topic") foreach qw(a b c d2);
 	query($node, "CALL kafka.drop_pipeline('$name')");
 }
@@ -69,7 +70,7 @@ warnings_become($node, '', '... which succeeds');
 is(logged($node, qr/pipeline "events" (?:restarts|runs again)/), 0, '... and the worker has noticed nothing');
 
 set_failpoint($node, 'mend-rows-sent:kill');
-query($node, 'ALTER TABLE t RENAME id TO nr');
+query($node, 'BEGIN; TRUNCATE t; INSERT INTO t VALUES (4), (5); ALTER TABLE t ADD b int DEFAULT 1; COMMIT');
 await_crash($node);
 clear_failpoint($node);
 $node->start;
@@ -102,7 +103,7 @@ $node = $standby;
 wait_until { state($node, 'events') =~ /diverged|slot_lost/ } 'the pipeline to stop';
 query($node, q(CALL kafka.accept_position('events', pg_current_wal_flush_lsn())));
 warnings_become($node, qr/\At skipped: $history\z/, 'the key that a failover has lost stays');
-query($node, q(BEGIN; SELECT kafka.dismiss_warnings('events'); ALTER TABLE t RENAME nr TO id; COMMIT));
+query($node, q(BEGIN; SELECT kafka.dismiss_warnings('events'); ALTER TABLE t RENAME id TO nr; COMMIT));
 warnings_become($node, qr/\At key_changed: $history\z/, '... also after a dismissal and another warning');
 query($node, q(CALL kafka.repair('events', delete_stale => true)));
 query($node, 'TRUNCATE t');

@@ -112,7 +112,7 @@ CREATE TABLE pruned_2 PARTITION OF pruned DEFAULT;
 INSERT INTO pruned SELECT generate_series(1, 5), repeat('x', 5000);
 SQL
 create_pipeline($node, 'spared_pruned', tables => ['pruned'], options => {
-	topic_partitions => 1, tables => { pruned => { auto_delete => ['partition_removed'] } } });
+	topic_partitions => 1, toast => 'placeholder', tables => { pruned => { auto_delete => ['partition_removed'] } } });
 KafkaRequest::empty_partition(broker(), 'spared_pruned.public.pruned') == 0 or die 'pruned keeps records';
 query($node, $_) foreach 'UPDATE pruned SET id = id WHERE id IN (1, 3)', 'DROP TABLE pruned_1';
 warnings_become($node, qr/\Apruned partition_removed: 3 rows were not sent.*found\z/,
@@ -157,7 +157,7 @@ my %spares = (topic_partitions => 1);
 create_pipeline($node, 'detached_own', database => 'parts', options => { %spares, include => 'public[.].*' });
 create_pipeline($node, 'detached_users', database => 'parts', publication => 'everything', options => \%spares);
 create_pipeline($node, 'detached_resending', database => 'parts',
-	options => { include => 'public[.].*', resend_history => \1 });
+	publication => 'everything', options => { resend_history => \1 });
 
 run('ALTER TABLE root DETACH PARTITION plain; INSERT INTO plain VALUES (11)');
 run('ALTER TABLE root DETACH PARTITION deep');
@@ -192,21 +192,20 @@ sub list_ids
 	return join ' ', sort map { value($_)->{op} . value($_)->{after}{id} } consume($topic);
 }
 
-foreach my $pipeline (qw(detached_own detached_users))
-{
-	is(list_ids("$pipeline.public.plain"), 'c11', "$pipeline sends only the later changes of a detached partition");
-	is(list_ids("$pipeline.public.deep"), '', "$pipeline sends no rows of a detached partitioned table");
-	is(list_ids("$pipeline.public.concurrent"), '', "$pipeline sends no rows after DETACH CONCURRENTLY");
-	is(list_ids("$pipeline.public.unfinished"), 'r4', "$pipeline finishes the snapshot of a detached partition");
-	is(list_ids("$pipeline.public.other"), 'r5', "$pipeline sends a partition that is attached to another table");
-}
-is(list_ids('detached_own.public.young'), '', 'a partition gets no snapshot if it came and went during a pause');
+is(list_ids('detached_users.public.plain'), 'c11', "a user's publication sends the later changes of a detached partition");
+is(list_ids('detached_users.public.deep'), '', 'it sends no rows of a detached partitioned table');
+is(list_ids('detached_users.public.concurrent'), '', 'it sends no rows after DETACH CONCURRENTLY');
+is(list_ids('detached_users.public.unfinished'), 'r4', 'it finishes the snapshot of a detached partition');
+is(list_ids("detached_own.public.$_"), '', "a pattern leaves out the detached partition $_")
+  foreach qw(plain deep concurrent unfinished young);
+is(list_ids("$_.public.other"), 'r5', "$_ sends a partition that is attached to another table")
+  foreach qw(detached_own detached_users);
 is(list_ids('detached_resending.public.deep'), 'r2', 'with resend_history a detached partition gets a snapshot');
 
 # The topic of that partition lacks a row, although no record has expired.
-run(q(SELECT kafka.alter_pipeline('detached_own', '{"auto_repair": "rows"}'); ALTER TABLE plain ADD n int DEFAULT 1));
-wait_until { verification($node, 'detached_own', 'plain', database => 'parts') } 'the repair of plain';
-is(verification($node, 'detached_own', 'plain', database => 'parts'), 'different: 1 matching, 1 missing, 1 repaired',
+run(q(SELECT kafka.alter_pipeline('detached_users', '{"auto_repair": "rows"}'); ALTER TABLE plain ADD n int DEFAULT 1));
+wait_until { verification($node, 'detached_users', 'plain', database => 'parts') } 'the repair of plain';
+is(verification($node, 'detached_users', 'plain', database => 'parts'), 'different: 1 matching, 1 missing, 1 repaired',
 	'a spared row counts as missing if neither retention nor the option snapshot explains it');
 
 $node->stop;

@@ -89,6 +89,7 @@ create_pipeline($node, 'retiring', options => { include => 's\..*', resend_histo
 query($node, <<'SQL');
 CALL kafka.pause('retiring');
 ALTER TABLE s.days DETACH PARTITION s.day_1 CONCURRENTLY;
+SELECT kafka.add_table('retiring', 's.day_1');
 INSERT INTO s.pending VALUES (1);
 DROP TABLE s.day_1, s.pending;
 SQL
@@ -100,7 +101,8 @@ wait_until { query($node, $gone) !~ /day_1/ } 'the worker to withdraw the warnin
 is(query($node, $gone), 's.pending', '... but not that of a table whose row was still to be sent');
 
 query($node, 'BEGIN; CREATE TABLE s.brief (id int PRIMARY KEY); INSERT INTO s.brief VALUES (1); COMMIT');
-query($node, 'BEGIN; ALTER TABLE s.days DETACH PARTITION s.day_2; COMMIT; DROP TABLE s.brief');
+query($node, q(ALTER TABLE s.days DETACH PARTITION s.day_2; SELECT kafka.add_table('retiring', 's.day_2')));
+query($node, 'DROP TABLE s.brief');
 settle($node, 'retiring');
 query($node, 'DROP TABLE s.day_2');
 is(query($node, $gone), 's.brief s.day_2 s.pending', 'a partition whose snapshot was sent leaves its warning');

@@ -367,7 +367,7 @@ sub try_clone
 	};
 	follow_warning_hint($node, 't', 'topic_shared', [ [ qr/another cluster or topic_prefix/, $move ], qr/dismiss/ ],
 		%in);
-	follow_warning_hint($node, 't', 'replaced', [$_], %in) foreach qr/repair/, qr/set_table/;
+	follow_warning_hint($node, 't', 'replaced', [qr/set_table/], %in);
 	settle($node, $pipeline, %in);
 	is(run(q(SELECT kind FROM kafka.warnings WHERE "table" = 't'::regclass)), '', 'the hints of a clone work');
 	check_topic('topic_shared');
