@@ -70,3 +70,14 @@ UPDATE kafka.relay_table SET description = description || '{"lacks_type": true}'
 WHERE obstacle LIKE '%can''t have its type%' AND description #> '{missing_types, 0}' IS NULL;
 
 ALTER TABLE kafka.written_topic ADD producers bigint[], ADD producers_cluster text;
+
+-- A dump has the row of a removed child, which would otherwise be sent as its parent after the restore.
+SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline_table', $$WHERE (dropped_at IS NULL OR options ? 'mask'
+	OR "table" IN (SELECT inhrelid FROM pg_catalog.pg_inherits JOIN pg_catalog.pg_class c ON c.oid = inhrelid
+		WHERE NOT c.relispartition))
+AND "table" IN (SELECT oid FROM pg_catalog.pg_class) AND (pipeline_id, "table"::oid) IN (WITH RECURSIVE
+	sent(id, oid) AS (SELECT pipeline_id, t."table"::oid FROM kafka.pipeline_table t JOIN kafka.pipeline p
+		USING (pipeline_id) WHERE (t.dropped_at IS NULL OR t.kept_hidden IS NOT NULL) AND NOT p.dropping),
+	above AS (TABLE sent UNION SELECT id, inhparent FROM above JOIN pg_catalog.pg_inherits ON inhrelid = oid),
+	below AS (TABLE sent UNION SELECT id, inhrelid FROM below JOIN pg_catalog.pg_inherits ON inhparent = oid)
+	TABLE above UNION TABLE below)$$);

@@ -369,6 +369,8 @@ tk_install_at_source(TkSource *source, const TkRelay *relay)
 	if (role == NULL)
 		(void) tk_source_query(source, make_script(relay, NULL, psprintf("%s" TK_ENABLE_TRIGGERS "\n", claim)),
 							   TK_NO_ARGS);
+	else if (compare_versions(source, relay) < 0)	/* an older script allows nothing that we must turn off */
+		(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.claim($1)", TK_ARGS(relay->id));
 	else
 		(void) tk_ask_source(source, relay, claim, TK_NO_ARGS);
 

@@ -59,10 +59,17 @@ def has_rows_in_children(scenario):
     return scenario.round.read_rows(comparison) == [["t"]]
 
 
+def is_incomplete(scenario, found):
+    """Does the topic lack rows or values, although the records that it has match?"""
+    return (scenario["layout"] == "inheritance" and has_rows_in_children(scenario)
+            or not scenario.round.sends_generated and any(column.generated for column in scenario.columns)
+            or not scenario.round.fetches and "have a placeholder" in (found["reason"] or ""))
+
+
 def find_fault(scenario, found):
     """Returns a text if the result is wrong."""
     if "not_sent" in dict(scenario.warnings):
-        return found and "a table that isn't sent has a result"
+        return found and found["result"] != "no verdict" and "a table that isn't sent has a verdict"
     if found is None:
         return "the table has no result"
     table = {} if scenario["outbox"] else compare.read_table(scenario, only=scenario["layout"] == "inheritance")
@@ -74,8 +81,7 @@ def find_fault(scenario, found):
         return None if obstacle and found["result"] == "no verdict" else f"the obstacle is {obstacle}"
     counts, expected = {name: int(found[name]) for name in COUNTS}, count_keys(scenario, table)
     is_equal = expected["matching"] == sum(expected.values())
-    unsent_rows = scenario["layout"] == "inheritance" and has_rows_in_children(scenario)
-    equal = "incomplete" if unsent_rows else "equal"
+    equal = "incomplete" if is_incomplete(scenario, found) else "equal"
     if found["unsettled"] != "0" or found["damaged_records"] != "0":
         return "nothing is unsettled or damaged"
     warnings, has_all_rows = set(dict(scenario.warnings)), sum(counts.values()) - counts["stale"] == len(table)

@@ -40,7 +40,10 @@ ALTER TABLE kafka.pipeline_table ALTER options SET STORAGE MAIN;
 -- A dump has the masks of a table that is no part of its pipeline if they hold for a table that is.  It also has them
 -- if DDL has kept one, because the table may join later under a name that no rule hides.  The dump may exclude the
 -- other tables, such as detached partitions, and one unknown name would make the restore of all rows fail.
-SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline_table', $$WHERE (dropped_at IS NULL OR options ? 'mask')
+-- A removed child has its row there too, or it would be sent as its parent after the restore.
+SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline_table', $$WHERE (dropped_at IS NULL OR options ? 'mask'
+	OR "table" IN (SELECT inhrelid FROM pg_catalog.pg_inherits JOIN pg_catalog.pg_class c ON c.oid = inhrelid
+		WHERE NOT c.relispartition))
 AND "table" IN (SELECT oid FROM pg_catalog.pg_class) AND (pipeline_id, "table"::oid) IN (WITH RECURSIVE
 	sent(id, oid) AS (SELECT pipeline_id, t."table"::oid FROM kafka.pipeline_table t JOIN kafka.pipeline p
 		USING (pipeline_id) WHERE (t.dropped_at IS NULL OR t.kept_hidden IS NOT NULL) AND NOT p.dropping),

@@ -68,7 +68,7 @@ BEGIN
 		SELECT jsonb_object_agg(d.adnum,
 			regexp_replace(pg_get_expr(d.adbin, 0), $r$'([^']|'')*'::regclass$r$, $r$''$r$, 'g'))
 		FROM jsonb_array_elements(columns) c JOIN pg_attrdef d ON d.adrelid = relid AND d.adnum = (c -> 'number')::int
-		WHERE NOT c ? 'default');
+		WHERE NOT c ?| '{default, inputs}');
 END $$;
 
 -- Returns what tells VACUUM FULL from the commands that give a table a new file with other rows.  No digest covers it,

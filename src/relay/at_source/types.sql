@@ -78,8 +78,8 @@ BEGIN
 				ORDER BY h.xmax <> 0, age(h.xmin) LIMIT 1),
 			'default', (SELECT coalesce(substring(e FROM '^([0-9.]+|true|false)$'),
 					replace(substring(e FROM $r$^'((?:[^']|'')*)'::[^']*\Z$r$), '''''', ''''))
-				FROM pg_attrdef d, pg_get_expr(d.adbin, 0) e WHERE d.adrelid = relid AND d.adnum = a.attnum
-					AND a.attgenerated = ''
+				FROM pg_attrdef d, pg_get_expr(CASE a.attgenerated WHEN '' THEN d.adbin END, 0) e
+				WHERE d.adrelid = relid AND d.adnum = a.attnum
 				ORDER BY d.xmax <> 0, age(d.xmin) LIMIT 1),
 			'inputs', CASE WHEN a.attgenerated <> '' THEN kafka_relay_NAME.list_inputs(relid, a.attnum) END))
 			ORDER BY a.attnum), '[]')

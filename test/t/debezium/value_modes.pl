@@ -13,7 +13,7 @@ use TransactionalKafka;
 use Verify qw(verify repair);
 
 # The warnings must stay until the test has read them.
-use_options(auto_repair => 'off');
+use_options(auto_repair => 'off', toast => 'placeholder');
 
 $ENV{PGCLIENTENCODING} = 'UTF8';
 my $worker = ConnectWorker->new;

@@ -36,7 +36,7 @@ SQL
 	create_pipeline($node, $name, tables => [$name],
 		options => { %{ $variants[$i] }, bigints => 'string', toast => 'placeholder', topic_partitions => 1 });
 	query($node, "UPDATE $name SET n = 0 WHERE id = 2; DELETE FROM $name WHERE id = 3");
-	is(verify($node, $name, $name), 'equal: 2 matching', "$name: verify() reads the strings, also with a placeholder");
+	is(verify($node, $name, $name), 'incomplete: 2 matching', "$name: verify() reads the strings, also with a placeholder");
 
 	my @records = read_bytes($topic);
 	like($records[0]{key}, qr/9007199254740993/, '... the key has the digits');
@@ -46,7 +46,7 @@ SQL
 		'... whose schema has a string');
 
 	plant($topic, $records[2], { key => $records[0]{key} });
-	is(repair($node, $name, $name, delete_stale => 1), 'equal: 2 matching, 1 repaired, 1 deleted',
+	is(repair($node, $name, $name, delete_stale => 1), 'incomplete: 2 matching, 1 repaired, 1 deleted',
 		'... and is repaired');
 	query($node, "CALL kafka.drop_pipeline('$name')");
 }

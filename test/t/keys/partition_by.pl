@@ -209,6 +209,7 @@ CREATE TABLE outbox (id uuid PRIMARY KEY, aggregatetype text, aggregateid text, 
 SQL
 
 # From version 18 on, FULL would make the UPDATEs of a table with a generated column fail.
+query($node, q(SELECT kafka.alter_pipeline('pby', '{"generated_columns": false}')));
 my $identity = $node->pg_version < 18 ? 'FULL' : 'USING INDEX';
 foreach my $case (
 	[ '"partition_by": []', qr/invalid value for option "partition_by".*a list of column names/s ],

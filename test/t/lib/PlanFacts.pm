@@ -21,7 +21,7 @@ my $last_id = 1;
 my $READ_CATALOG = <<'SQL';
 SELECT jsonb_build_object(
 	'relay', (SELECT jsonb_build_object('include', include, 'exclude', exclude, 'store', store, 'confirm', confirm,
-		'set_replica_identity', coalesce(options -> 'set_replica_identity', 'false')) FROM kafka.relay),
+		'set_replica_identity', options -> 'set_replica_identity') FROM kafka.relay),
 	'kafka', (SELECT jsonb_object_agg(option_name, option_value) FROM (SELECT srvoptions FROM pg_foreign_server
 		UNION ALL SELECT umoptions FROM pg_user_mapping) o (options), pg_options_to_table(options)),
 	'pipelines', (SELECT jsonb_object_agg(name, jsonb_build_object('options', options, 'tables', (

@@ -13,7 +13,9 @@ use TransactionalKafka;
 my $source   = new_source('source', "log_statement = all\nautovacuum = off\n");
 my $password = q(not_to_be_shown: \a 'b' #c@/);
 
-query($source, <<"SQL" . <<'SQL');
+# From version 18 on a relay copies stored generated columns.
+my $storage = $source->pg_version >= 18 ? 'VIRTUAL' : 'STORED';
+query($source, <<"SQL" . <<'SQL' =~ s/STORED/$storage/r);
 CREATE ROLE visitor LOGIN PASSWORD 'not_to_be_shown';
 CREATE ROLE relay LOGIN REPLICATION PASSWORD @{[ quote($password) ]};
 SQL

@@ -9,7 +9,7 @@ use TransactionalKafka;
 
 my $source  = new_source('source');
 my $relay   = new_relay('relay');
-my $options = q(options => '{"set_replica_identity": true, "store": true}');
+my $options = q(options => '{"set_replica_identity": true, "generated_columns": false, "store": true}');
 my $create  = "CALL kafka.create_relay('ri', " . quote(address_of($source) . ' user=reader');
 my $warnings = q(SELECT "table", kind FROM kafka.warnings WHERE kind <> 'no_key' AND "table"::text <> 'opted');
 

@@ -96,6 +96,10 @@ query($source, 'CREATE DOMAIN cents AS numeric(10, 2); CREATE TABLE former (id i
 	CREATE TABLE reported (id int PRIMARY KEY, a text, b text, email text)');
 query($source, name_table("CREATE TABLE T $cases{$_}[0]", $_)) foreach sort keys %cases;
 create_storing_relay($relay, 'ru', $source);
+
+# The cases with generated columns are about those that the stream lacks.
+query($relay, q(CALL kafka.alter_relay('ru', options => '{"generated_columns": false}')))
+  if $source->pg_version >= 18;
 create_pipeline($relay, 'ru', options => { include => '.*', auto_repair => 'rows', topic_partitions => 1,
 	tables => { reported => $hide, map { $_ => $cases{$_}[1] } keys %cases } });
 

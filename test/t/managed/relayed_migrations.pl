@@ -11,6 +11,9 @@ use TransactionalKafka;
 my $source  = new_node('source');
 my $relay   = new_relay('relay');
 my %options = (include => '.*', exclude => '.*_(new|old)|kafka_relay_.*', auto_repair => 'off', topic_partitions => 1);
+
+# A relay gets generated columns only from version 18 on.
+$options{generated_columns} = \0 if $source->pg_version < 18;
 my %pipeline_of = (mg_direct => $source, mg_relayed => $relay);
 
 # PostgreSQL allows these copies no primary key, since they or their partitions are partitioned by an expression.
@@ -364,9 +367,10 @@ INSERT INTO heir_3 VALUES (5000000000, NULL);
 SQL
 has_copies($relay, $source, 'an inherited column with NOT NULL gets another type', 'heir_.*');
 
-# From version 18 on PostgreSQL refuses this UPDATE while the table's updates are published.
-query($source, <<'SQL');
-CREATE TABLE derived (id int PRIMARY KEY, v int, twice int GENERATED ALWAYS AS (v * 2) STORED);
+# From version 18 on PostgreSQL refuses this UPDATE while the table's updates are published without the column.
+my $storage = $source->pg_version >= 18 ? 'VIRTUAL' : 'STORED';
+query($source, <<"SQL");
+CREATE TABLE derived (id int PRIMARY KEY, v int, twice int GENERATED ALWAYS AS (v * 2) $storage);
 INSERT INTO derived VALUES (1, 1);
 ALTER TABLE derived REPLICA IDENTITY FULL;
 UPDATE derived SET v = 2;

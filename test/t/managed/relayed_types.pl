@@ -27,6 +27,10 @@ CREATE TABLE states (id int PRIMARY KEY, state text);
 CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text);
 SQL
 create_storing_relay($relay, 'ty', $source);
+
+# The cases with generated columns are about those that the stream lacks.
+query($relay, q(CALL kafka.alter_relay('ty', options => '{"generated_columns": false}')))
+  if $source->pg_version >= 18;
 create_pipeline($relay, 'ty', options => {
 	include          => '.*',
 	exclude          => '.*_new',

@@ -125,5 +125,15 @@ is(identity_of('app.unaltered'), 'd', 'with "set_replica_identity": false the re
 becomes($relay, q(SELECT columns FROM kafka.pipeline_tables WHERE "table" = 'app.stored_users'::regclass),
 	'{id,email}', 'with "generated_columns": false the relay copies no generated column');
 
+query($source, q(INSERT INTO unsent VALUES (8); INSERT INTO app.unaltered VALUES ('a');
+	INSERT INTO app.unstored_users VALUES (4, 'Secret')));
+query($relay, q(CALL kafka.alter_relay('whole',
+	options => '{"children": null, "generated_columns": null, "set_replica_identity": null}')));
+mirrors('stored_events', 'SELECT * FROM app.stored_events WHERE id NOT IN (2, 6)', 'after a reset the child is sent');
+mirrors('unaltered', 'TABLE app.unaltered', 'after a reset the table with an index is sent');
+mirrors("${_}_users", 'SELECT id' . ', twice, thrice' x $has_generated . " FROM app.${_}_users",
+	"$_: after a reset all rows have their generated columns")
+  foreach qw(stored unstored);
+
 $_->stop foreach $relay, $source;
 done_testing();

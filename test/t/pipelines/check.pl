@@ -52,7 +52,7 @@ CREATE PUBLICATION shop FOR TABLE orders, log, lines;
 SQL
 is(query($node, q(SELECT DISTINCT item, state FROM kafka.check('kafka', 'check', publication => 'shop') WHERE item ~ '^(pub|table|topic check)' ORDER BY item)), <<'ROWS' =~ s/\n\z//r,
 publication shop|ok
-table public.lines|missing
+table public.lines|ok
 table public.log|warning
 table public.orders|ok
 topic check.public.lines|ok

@@ -145,7 +145,7 @@ subtest 'a pipeline that exists' => sub {
 	query($node, 'SET client_min_messages = error; ALTER TABLE plain DROP COLUMN secret');
 	is($rows->(q(state = 'missing')), '', 'it lacks nothing, though it has its ids and a mask of a dropped column');
 	is($rows->(q(item ~ '^(table|topic) ')), <<'ROWS' =~ s/\n\z//r, 'its tables and topics');
-table public.parent|warning|the rows of public.child, which inherits from table public.parent, are not sent with it
+table public.parent|warning|different rows of table public.parent can have the same key (id): it is unique only within public.child
 table public.plain|ok|it is published
 topic idle.public.parent|ok|it exists
 topic idle_plain|ok|it exists

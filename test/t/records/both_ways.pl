@@ -144,8 +144,7 @@ is(count_records('bw_leaves', 'public.upper', qr/"op":"u"/), 0, 'an operation th
 SKIP: {
 	skip 'column lists and schemas came with PostgreSQL 15', 3 if $version < 150000;
 	is(count_records('bw_lists', 'public.root', qr/"after":\{"id":30,"n":1\}/), 1, 'a column list holds for partitions');
-	is(count_records('bw_lists', 'public.plain', qr/"id":10,.*"doubled":20/), $version >= 180000 ? 2 : 0,
-		'generated columns are sent if they are published');
+	is(count_records('bw_lists', 'public.plain', qr/"id":10,.*"doubled":20/), 2, 'generated columns are sent');
 	is(count_records('bw_schema', 'shop.middle', qr/"after":\{"n":1,"id":30,/), 1, 'a root can be the middle of a tree');
 }
 

@@ -11,7 +11,7 @@ use TransactionalKafka;
 use Verify qw(plant repair);
 
 # The warnings must stay until the test has read them.
-use_options(auto_repair => 'off');
+use_options(auto_repair => 'off', toast => 'placeholder');
 
 my $registry = SchemaRegistry->new;
 my $node = new_node('main');

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use AutoRepair;
+use IPC::Run ();
 use Test::More;
 use TransactionalKafka;
 
@@ -83,6 +84,13 @@ becomes($node, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'children_not_
 query($node, 'ALTER TABLE late ADD own int');
 becomes($node, q(SELECT reason FROM kafka.warnings WHERE kind = 'children_not_sent'),
 	qr/^column "own" of public.late is not sent/, "a child's own column gives a warning");
+query($node, q(SELECT kafka.add_table('whole', 'unmatched')));
+query($node, q(SELECT kafka.remove_table('whole', 'unmatched'); INSERT INTO unmatched VALUES (9)));
+settle($node, 'whole');
+is(scalar(grep { $_->{key} =~ /9/ } consume('whole.app.events')), 0, 'a removed child is not sent as its parent');
+IPC::Run::run([ 'pg_dump', $node->connstr('postgres') ], '>', \my $dump) or die 'pg_dump has failed';
+like($dump, qr/^\d+\tpublic\.unmatched\t/m, 'a dump remembers the removed child');
+
 query($node, q(SELECT kafka.set_table('whole', 'app.events', '{"children": false}'); INSERT INTO late VALUES (7)));
 settle($node, 'whole');
 is(scalar(grep { $_->{key} =~ /7/ } consume('whole.app.events')), 0, 'with "children": false no child is sent');

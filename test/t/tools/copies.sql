@@ -12,7 +12,9 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace, LATERAL (
 		string_agg(concat_ws(' ', attname, format_type(atttypid, atttypmod), CASE WHEN attnotnull THEN 'NOT NULL' END),
 			', ' ORDER BY attname)
 	FROM pg_attribute
-	WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND attgenerated = '') a (names, definitions)
+	WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND (attgenerated = '' OR attgenerated = 's' AND EXISTS (
+		SELECT FROM pg_publication p WHERE pubname ~ '^kafka_relay_' AND to_jsonb(p) ->> 'pubgencols' = 's'))
+	) a (names, definitions)
 WHERE c.relkind IN ('r', 'p') AND c.relpersistence = 'p' AND n.nspname !~ '^(pg_|kafka|information_schema)'
 	AND n.nspname || '.' || c.relname ~ :pattern
 ORDER BY c.oid::regclass::text COLLATE "C"

@@ -30,7 +30,8 @@ SELECT "table", doubts, pg_relation_filenode("table") FROM kafka.relay_table WHE
 SQL
 
 my $list_old_defaults = 'SELECT store, confirm, old_defaults FROM kafka.relay';
-my $old_defaults      = 'true|disk|{"store": true, "confirm": "disk"}';
+my $old_defaults      = 'true|disk|{"store": true, "confirm": "disk", "children": false, "generated_columns": false, '
+  . '"set_replica_identity": false}';
 
 # Each call has the next number, and reads exactly two rows: the counter and its event.
 my $application = <<'SQL';
@@ -446,7 +447,9 @@ sub keeps_old_defaults
 	is_deeply([ values_of('after.id', consume("$name.public.orders")) ], [ 1 .. 3 ], 'each row has come once');
 	is(query($relay, $list_old_defaults), $old_defaults, 'the relay has its old defaults');
 	is(query($relay, 'SELECT old_defaults, options @> old_defaults FROM kafka.pipeline'),
-		'{"follow": "table", "auto_repair": "off", "resend_history": true}|t', 'the pipeline has its old defaults');
+		'{"follow": "table", "children": false, "auto_repair": "off", "compact_topics": false, '
+		  . '"resend_history": true, "generated_columns": false, "set_replica_identity": false}|t',
+		'the pipeline has its old defaults');
 	is_deeply([ fold_topic("$name.public.emptied") ], [ ['{"id":1}'] ], 'the key of the truncated table stays');
 	query($relay, $_) foreach query($relay, $list_hints) =~ /defaults: (.*)/g;
 	is(query($relay, $list_old_defaults), '"auto"|kafka|{}', "the hint of kafka.check() gives the relay today's defaults");
