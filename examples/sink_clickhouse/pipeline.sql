@@ -1,9 +1,5 @@
--- The pipeline for ClickHouse, in the source's own server. examples/README.md explains each option.
+-- The pipeline for ClickHouse, in the source's own server. examples/README.md explains the recipe.
 CALL kafka.create_pipeline('shop', 'kafka', options => '{
     "include": "public\\..*",
-    "default_key": "primary_key",
-    "topic_partitions": 3,
-    "topic_config": {"cleanup.policy": "compact"},
-    "tombstones": false,
     "metadata_headers": true
 }');

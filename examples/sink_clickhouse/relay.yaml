@@ -1,4 +1,4 @@
-# The pipeline for ClickHouse, in a relay. examples/README.md explains each option.
+# The pipeline for ClickHouse, in a relay. examples/README.md explains the recipe.
 name: shop
 source:
   url: ${SOURCE_URL}
@@ -7,8 +7,4 @@ kafka:
   bootstrap.servers: kafka:9092
 pipelines:
   shop:
-    default_key: primary_key
-    topic_partitions: 3
-    topic_config: {cleanup.policy: compact}
-    tombstones: false
     metadata_headers: true

@@ -1,4 +1,4 @@
-# The pipeline for Flink with Avro, in a relay. examples/README.md explains each option.
+# The pipeline for Flink with Avro, in a relay. examples/README.md explains the recipe.
 name: shop
 source:
   url: ${SOURCE_URL}
@@ -8,9 +8,5 @@ kafka:
   schema.registry.url: http://registry:8081
 pipelines:
   shop:
-    default_key: primary_key
-    topic_partitions: 3
-    topic_config: {cleanup.policy: compact}
-    tombstones: false
     format: avro
     time_precision: milliseconds

@@ -1,8 +1,4 @@
--- The pipeline for Flink with JSON, in the source's own server. examples/README.md explains each option.
+-- The pipeline for Flink with JSON, in the source's own server. examples/README.md explains the recipe.
 CALL kafka.create_pipeline('shop', 'kafka', options => '{
-    "include": "public\\..*",
-    "default_key": "primary_key",
-    "topic_partitions": 3,
-    "topic_config": {"cleanup.policy": "compact"},
-    "tombstones": false
+    "include": "public\\..*"
 }');

@@ -1,4 +1,4 @@
-# The pipeline for Debezium's JDBC sink, in a relay. examples/README.md explains each option.
+# The pipeline for Debezium's JDBC sink, in a relay. examples/README.md explains the recipe.
 name: shop
 source:
   url: ${SOURCE_URL}
@@ -7,8 +7,6 @@ kafka:
   bootstrap.servers: kafka:9092
 pipelines:
   shop:
-    default_key: primary_key
-    topic_partitions: 3
     envelope: plain
     schemas: true
     scalars: debezium

@@ -23,7 +23,7 @@ use TransactionalKafka;
 our @EXPORT = qw(test_application);
 
 my $programs = abs_path(dirname(__FILE__)) . '/../../programs/applications';
-my %options = (include => 'public\..*', set_replica_identity => \1);
+my %options = (include => 'public\..*');
 
 # No repair ends these, and they don't say that a topic differs from a sent table with a key.
 my $lasting_kinds = q('no_key', 'table_gone', 'unlogged');
@@ -57,7 +57,7 @@ sub prepare_relay
 
 	query($relay, "CALL kafka.create_relay('app', " . quote(address_of($app->{node}, $app->{database}))
 		  . ', include => ' . quote($options{include}) . ", exclude => $exclude" . store_argument() . ')');
-	create_pipeline($relay, "$app->{name}_relayed", options => { %options, set_replica_identity => \0 });
+	create_pipeline($relay, "$app->{name}_relayed", options => \%options);
 	return { node => $relay, database => 'postgres', name => "$app->{name}_relayed", swapped => $app->{swapped},
 		source => $app };
 }

@@ -149,7 +149,9 @@ sub start_pipeline
 		return $self->start_container;
 	}
 	$self->{sender} = $self->{source};
-	create_server($self->{source}, options => { map { ('schema.registry.url' => $_) } $self->{registry} || () });
+	create_server($self->{source},
+		broker  => $self->{broker},
+		options => { map { ('schema.registry.url' => $_) } $self->{registry} || () });
 	$self->{source}->safe_psql('postgres', $self->read_recipe('pipeline.sql'));
 	return;
 }
@@ -373,6 +375,9 @@ sub run_sink_story
 {
 	my ($sink, @setups) = @_;
 
+	# With several partitions a sink gets a table's records in another order than they were sent.
+	my $broker = start_broker('sink', 'num.partitions=3')->address;
+
 	@setups = $ENV{TK_SETUP} if $ENV{TK_SETUP};
 	@setups = qw(server relay) unless @setups;
 	foreach my $setup (@setups)
@@ -382,7 +387,7 @@ sub run_sink_story
 			sink     => $sink,
 			setup    => $setup,
 			name     => $name,
-			broker   => broker(),
+			broker   => $broker,
 			registry => $sink->needs_registry ? SchemaRegistry->new(compatibility => 'BACKWARD')->url : '',
 			folder   => PostgreSQL::Test::Utils::tempdir(),
 			copy     => new_source("${name}_copy", $tcp)

@@ -19,4 +19,4 @@ test_application(
 	repaired   => [qw(e2e_cross_signing_signatures redactions room_memberships)],
 	deleted    => [qw(user_directory users_in_public_rooms)],
 	unlogged   => [qw(worker_read_write_locks worker_read_write_locks_mode)],
-	identities => [ 'users REPLICA IDENTITY FULL', 'redactions REPLICA IDENTITY USING INDEX' ]);
+	identities => [ 'redactions REPLICA IDENTITY USING INDEX' ]);

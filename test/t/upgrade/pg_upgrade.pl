@@ -188,7 +188,7 @@ SELECT bool_and(c.relrewrite = c.oid AND age(c.xmin) > age(p.xmin)) FROM pg_clas
 WHERE c.relnamespace = 'kafka'::regnamespace AND c.relkind = 'r'
 SQL
   if query($rehearsal, 'SHOW server_version_num') < 190000;
-fails_with($rehearsal, q(CALL kafka.skip('sold')), qr/\(upgraded\).*HINT:  CALL kafka\.resume\('sold'\)/s, 'skip() has nothing to skip');
+fails_with($rehearsal, q(CALL kafka.skip('sold')), qr/\(upgraded\).*HINT:  .*CALL kafka\.resume\('sold'\)/s, 'skip() has nothing to skip');
 fails_with($rehearsal, q(SELECT kafka.end_transaction(max(transactional_id), false) FROM kafka.checkpoints WHERE pipeline = 'sold'),
 	qr/may be another instance's.*HINT:  CALL kafka\.resume\('sold'\)/s, "end_transaction() leaves alone what may be the old server's");
 wait_for_state($old, $_, 'running') foreach qw(sold chosen);
