@@ -437,6 +437,7 @@ sub leave_differing_topic
 	query($node, "CREATE TABLE $name (id int PRIMARY KEY, email text)");
 	query($node, "CALL kafka.create_pipeline('$name', 'kafka', tables => '{$name}')");
 	query($node, qq(SELECT kafka.set_table('$name', '$name', '{"mask": {"email": "omit"}}'))) if $version ne '1.0';
+	settle($node, $name);    # or the first snapshot may send the row too
 	query($node, "INSERT INTO $name VALUES (1, 'secret')");
 	settle($node, $name);
 	query($node, "SET client_min_messages = error; TRUNCATE $name; INSERT INTO $name VALUES (2, 'secret')");
