@@ -1100,7 +1100,7 @@ subtest 'a source that gives PUBLIC no right on the functions of 1.5' => sub {
 	$relay->stop;
 	start_new_binaries();
 	run_script_hint($relay, $source, try_sql($relay, $create));
-	query($relay, $create);
+	query($relay, $create =~ s/\)\z/store_argument() . ')'/er);
 	has_copies($relay, $source, 'after the update the hint helps');
 	$_->stop foreach $relay, $source;
 };
