@@ -81,7 +81,7 @@ spec:
     value.converter: *json
     value.converter.schemas.enable: false
 END
-$container->write_file("# f\xfcr die Bestellungen\n" . <<'END', 'application.properties');
+$container->write_file("# f\xc3\xbcr die Bestellungen\n" . <<'END', 'application.properties');
 debezium.sink.type=kafka
 debezium.sink.kafka.producer.bootstrap.servers=${KAFKA:kafka:9092}
 debezium.sink.kafka.producer.key.serializer=org.apache.kafka.common.serialization.StringSerializer

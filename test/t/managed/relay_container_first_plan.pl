@@ -158,7 +158,7 @@ foreach my $option (qw(topic_partitions topic_config))
 		"the topic that doesn't get $option is named") foreach $plan, $log;
 }
 is_deeply([ KafkaRequest::count_partitions(broker(), $topic), KafkaRequest::topic_setting(broker(), $topic, 'cleanup.policy') ],
-	[ $topic, 1, 'delete' ], 'that topic is unchanged');
+	[ $topic, 1, 'compact,delete' ], 'that topic is unchanged');
 
 my $allowed = q({pattern: 'public\.users\.id', mask: none});
 like(plan_with('omit}]' => "omit}, $allowed, {pattern: '$_', mask: omit}]"), qr/^0: /,

@@ -177,7 +177,7 @@ sub try_cases
 	my %policy_of = map { (topic_of($_) => $_->{only} // 'compact') } @cases;
 	create_topic($_, { 'cleanup.policy' => $policy_of{$_} }) foreach keys %policy_of;
 	at_source(join ';', map { fill_in($_, $_->{create}) } @cases);
-	start_container($name, { source => { store => \0 }, pipelines => { $name => {
+	start_container($name, { source => { store => \0, set_replica_identity => \0 }, pipelines => { $name => {
 		%$more, topic_partitions => 1, auto_repair => 'off',
 		include     => 'public\.(' . join('|', map { $_->{name} } @cases) . ')(_now)?',
 		topic_rules => [ { pattern => '.*[.]tenant_.*', topic => "$name.tenants", shared => \1 } ],

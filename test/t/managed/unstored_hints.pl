@@ -14,7 +14,7 @@ use TransactionalKafka;
 
 my $source  = new_source('source');
 my $relay   = new_relay('relay');
-my $options = q(options => '{"store": false, "confirm": "kafka", "adopt": true}');
+my $options = q(options => '{"store": false, "confirm": "kafka", "adopt": true, "set_replica_identity": false}');
 my ($pipeline, %in) = ('uh');
 
 # The kinds that have no case here, and why their hints need none.
