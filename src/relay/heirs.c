@@ -17,8 +17,10 @@
 #include "server/runtime/registry.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
+#include "server/table/sending.h"
 #include "sql/api/arguments.h"
 #include "sql/masks/kept_hidden.h"
+#include "sql/masks/masked.h"
 #include "sql/tables/sent.h"
 #include "sql/warnings/left_topics.h"
 
@@ -81,15 +83,19 @@ tk_relay_warn(PG_FUNCTION_ARGS)
 /*
  * SQL: kafka.relay_keep_masks(pipeline_id integer, root regclass, masks jsonb) returns void
  *
- * Marks these masks of the table as kept ones (sql/masks/kept_hidden.c), because no user has set them on this relay.
+ * Gives the table those of these masks that it lacks.  Marks all as kept ones (sql/masks/kept_hidden.c), because no user
+ * has set them on this relay.  Only a table that is sent gets the warning.
  */
 Datum
 tk_relay_keep_masks(PG_FUNCTION_ARGS)
 {
 	Privileged	saved;
 	const TkDefinition *d = begin_call(fcinfo, &saved);
+	Oid			relid = PG_GETARG_OID(1);
+	Jsonb	   *masks = PG_GETARG_JSONB_P(2);
 
-	tk_mark_kept_masks(d, PG_GETARG_OID(1), tk_list_option_names(PG_GETARG_JSONB_P(2)), true);
+	tk_add_masks(d, relid, masks, tk_no_options());
+	tk_mark_kept_masks(d, relid, tk_list_option_names(masks), tk_publishes_table(d, relid));
 	tk_end_section(&saved);
 	PG_RETURN_VOID();
 }

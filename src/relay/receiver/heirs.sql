@@ -73,6 +73,8 @@ COMMENT ON FUNCTION kafka.relay_list_lost_masks(kafka.pipeline) IS
 -- Adds the lost pipeline's masks to the heir's tables, with the warning "kept_hidden".  If set_table() refuses a mask,
 -- create_pipeline() still succeeds.  kafka.relay_check_heir() then finds the missing mask, and holds the pipeline back.
 -- A detached partition has had no warning for the masks of its root, and gets none now.
+--
+-- A detached partition that the lost pipeline has not sent keeps its masks too, because add_table() may send it later.
 CREATE FUNCTION kafka.relay_inherit_masks(p kafka.pipeline) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET client_min_messages = warning AS $$
 DECLARE
@@ -96,6 +98,14 @@ BEGIN
 			RAISE WARNING 'table % cannot get the masks of the lost pipeline', t.root USING DETAIL = SQLERRM;
 		END;
 	END LOOP;
+	PERFORM kafka.relay_keep_masks(p.pipeline_id, "table",
+		jsonb_object_agg(n.name, h.mask ORDER BY kafka.relay_rank_mask(h.mask) DESC))
+	FROM kafka.relay_list_lost(p.name, 'copy') JOIN kafka.relay_table ON source_oid = id
+		CROSS JOIN jsonb_to_recordset(note -> 'hidden') h (number integer, name text, mask jsonb)
+		LEFT JOIN LATERAL jsonb_to_recordset(description -> 'columns') c (number integer, name text) USING (number)
+		CROSS JOIN unnest(ARRAY[h.name, c.name]) n (name)
+	WHERE is_current AND n.name IS NOT NULL
+	GROUP BY "table";
 END $$;
 COMMENT ON FUNCTION kafka.relay_inherit_masks(kafka.pipeline) IS 'internal: hides what the lost pipeline has hidden';
 

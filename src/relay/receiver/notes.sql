@@ -189,6 +189,11 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		'held_back', nullif(root IS NULL AND (t.description ? 'bound' OR copy IN (
 			SELECT "table" FROM kafka.pipeline_table
 			WHERE pipeline_id = p.pipeline_id AND dropped_at = '0/0' AND options ?| '{columns, where}')), false),
+		'hidden', CASE WHEN root IS NULL AND NOT t.description ? 'bound' THEN (
+			SELECT jsonb_agg(jsonb_build_object('number', number, 'name', key, 'mask', value) ORDER BY key)
+			FROM kafka.pipeline_table o CROSS JOIN jsonb_each(nullif(o.options -> 'mask', 'null'))
+				LEFT JOIN jsonb_to_recordset(t.description -> 'columns') c (number integer, name text) ON name = key
+			WHERE o.pipeline_id = p.pipeline_id AND o."table" = copy AND o.dropped_at = '0/0') END,
 		'doubted', nullif(t.doubt IS NOT NULL AND t.doubt_kind > 'refill'
 			AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')), false),
 		'compared', c.trust,

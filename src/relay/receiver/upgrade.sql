@@ -46,12 +46,12 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 	SELECT jsonb_agg(jsonb_build_object('note', CASE note ->> 'is'
 		WHEN 'copy' THEN note || jsonb_strip_nulls(jsonb_build_object('oid', id, 'root', root,
 			'last_column', d -> 'last_column', 'shape', kafka.relay_digest_shape(d, d -> 'last_column'),
-			'membership', d -> 'membership'))
-		WHEN 'table' THEN note || jsonb_strip_nulls(jsonb_build_object('oid', id, 'hidden', (
-			SELECT jsonb_agg(CASE WHEN h ->> 'name' = ANY (kafka.relay_list_columns(d)) THEN h - 'number' ELSE h END)
-			FROM jsonb_array_elements(note -> 'hidden') h)))
+			'membership', d -> 'membership', 'hidden', hidden))
+		WHEN 'table' THEN note || jsonb_strip_nulls(jsonb_build_object('oid', id, 'hidden', hidden))
 		ELSE note END))
-	FROM lost LEFT JOIN ids ON former = note -> 'root'
+	FROM lost LEFT JOIN ids ON former = note -> 'root', LATERAL (
+		SELECT jsonb_agg(CASE WHEN h ->> 'name' = ANY (kafka.relay_list_columns(d)) THEN h - 'number' ELSE h END)
+		FROM jsonb_array_elements(note -> 'hidden') h) renumbered (hidden)
 $$;
 COMMENT ON FUNCTION kafka.relay_renumber_notes(jsonb) IS 'internal: the notes of a released relay, with today''s OIDs';
 

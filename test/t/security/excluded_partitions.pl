@@ -102,7 +102,7 @@ is(query($relay, q(SELECT DISTINCT state FROM kafka.check('kafka', 'xp') WHERE i
 
 await_notes($source);
 lose_relay($relay, $source);
-query($source, 'ALTER TABLE cards DETACH PARTITION cards_5');
+query($source, 'ALTER TABLE cards DETACH PARTITION cards_5; ALTER TABLE visits_1 RENAME payload TO body');
 $relay = new_relay('successor');
 start_sending();
 keeps_out('its successor');
@@ -110,8 +110,8 @@ is(list_tables($held_back), $held =~ s/cards_4\K/ cards_5/r, 'a partition that w
 is(list_tables($warned), '', 'the successor warns of no detached partition');
 query($relay, "SELECT kafka.add_table('xp', 'visits_$_')") foreach 1 .. 4, 34;
 is(query($relay, q(SELECT count(*) FROM kafka.pipeline_columns
-	WHERE "table"::text ~ '^visits_\d' AND "column" = 'payload' AND sent_as <> 'clear')),
-	5, 'they keep the mask of a rule');
+	WHERE "table"::text ~ '^visits_\d' AND "column" IN ('payload', 'body') AND sent_as <> 'clear')),
+	5, 'they keep the mask of a rule, also under a name that a column got meanwhile');
 
 query($source, 'ALTER TABLE cards_5 RENAME TO in_use');
 is(list_tables($warned), 'in_use', 'a partition that gets another name is warned of');
