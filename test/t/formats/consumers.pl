@@ -155,7 +155,8 @@ foreach my $case ([ con_nullable => 'NULL' ], [ con_required => 'NOT NULL' ])
 }
 my %placeholders = (con_left => { schemas => \1 }, con_left_debezium => { schemas => \1, scalars => 'debezium' },
 	con_left_avro => { format => 'avro', scalars => 'debezium' });
-create_pipeline($node, $_, tables => [ 'con_nullable', 'con_required' ], options => { snapshot => 'none', %{ $placeholders{$_} } })
+create_pipeline($node, $_, tables => [ 'con_nullable', 'con_required' ],
+	options => { snapshot => 'none', toast => 'placeholder', %{ $placeholders{$_} } })
   foreach sort keys %placeholders;
 query($node, 'UPDATE con_nullable SET n = 2; UPDATE con_required SET n = 2');
 

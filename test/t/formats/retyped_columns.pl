@@ -79,7 +79,9 @@ my @cases = (
 	[ 'id int', '1', "BEGIN; $drop_key; $add_key; COMMIT", '' ],
 	[ 'id int', '1', "BEGIN; SAVEPOINT s; $drop_key; ROLLBACK TO s; COMMIT", '' ],
 	[ 'id int', '1', "BEGIN; $drop_key; SAVEPOINT s; $add_key; ROLLBACK TO s; COMMIT", 'key_changed no_key' ],
-	[ 'id int', '1', "BEGIN; $drop_key; INSERT INTO t VALUES (2); $add_key; COMMIT", 'key_changed' ],
+
+	# The compacted topic takes no row without a key.
+	[ 'id int', '1', "BEGIN; $drop_key; INSERT INTO t VALUES (2); $add_key; COMMIT", 'key_changed rows_missing' ],
 	[ 'id int', '1', "BEGIN; $drop_key; ALTER TABLE t ALTER id TYPE int USING -id; $add_key; COMMIT",
 		'key_changed rewritten' ],
 	[ 'id int, a int', '1, 1', "BEGIN; $drop_key; ALTER TABLE t ADD PRIMARY KEY (a); COMMIT", 'key_changed' ]);
@@ -91,6 +93,7 @@ create_pipeline($node, "retyped_$_", tables => [ map { "c$_.t" } 0 .. $#cases ],
 	options => { scalars => $_, topic_partitions => 1 }) foreach qw(readable debezium);
 
 messages_of(join '', map { "SET search_path = c$_; $cases[$_][2];" } 0 .. $#cases);
+settle($node, "retyped_$_") foreach qw(readable debezium);
 my %kinds = map { /^(.*)\|(.*)/ } split /\n/,
   query($node, q(SELECT pipeline, "table", string_agg(kind, ' ' ORDER BY kind) FROM kafka.warnings GROUP BY 1, 2));
 foreach my $i (0 .. $#cases)

@@ -82,7 +82,7 @@ sub write_behind
 	my ($topic) = @_;
 	my $record = 'stranger ' . ++$strangers;
 
-	kcat_write(broker(), $topic, $record, qw(-p 0));
+	kcat_write(broker(), $topic, "stranger|$record", qw(-p 0 -K |));
 	return $record;
 }
 

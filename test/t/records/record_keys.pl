@@ -27,13 +27,13 @@ sub holds
 # When a pipeline is defined
 #
 query($node, 'CREATE TABLE priced (a int NOT NULL, double int GENERATED ALWAYS AS (a * 2) STORED, PRIMARY KEY (a, double))');
-fails_with($node, q(CALL kafka.create_pipeline('listed', 'kafka', tables => '{priced}')), $unpublished->('priced', 'double'),
-	'a primary key with a generated column is refused');
+fails_with($node, q(CALL kafka.create_pipeline('listed', 'kafka', tables => '{priced}', options => '{"generated_columns": false}')),
+	$unpublished->('priced', 'double'), 'a primary key with a generated column that is not sent is refused');
 query($node, 'CREATE TABLE doubled (LIKE priced INCLUDING ALL); INSERT INTO doubled VALUES (1)');
-create_pipeline($node, 'generating', tables => ['doubled'], options => { envelope => 'plain', generated_columns => \1 });
-holds('generating.public.doubled', ['{"a":1,"double":2} {"a":1,"double":2}'], '… the option of the hint sends it');
+create_pipeline($node, 'generating', tables => ['doubled'], options => { envelope => 'plain' });
+holds('generating.public.doubled', ['{"a":1,"double":2} {"a":1,"double":2}'], '… by default that column is sent');
 query($node, 'CREATE UNIQUE INDEX by_a ON priced (a); ALTER TABLE priced REPLICA IDENTITY USING INDEX by_a');
-create_pipeline($node, 'listed', tables => ['priced'], options => { envelope => 'plain' });
+create_pipeline($node, 'listed', tables => ['priced'], options => { envelope => 'plain', generated_columns => \0 });
 query($node, 'INSERT INTO priced VALUES (1)');
 all_sent($node, 'listed');
 holds('listed.public.priced', ['{"a":1} {"a":1}'], '… and another replica identity does without it');
@@ -44,7 +44,8 @@ holds('listed.public.priced', ['{"a":1} {"a":1}'], '… and another replica iden
 query($node, q(CREATE PUBLICATION inserts WITH (publish = 'insert')));
 
 # Without snapshots, because the copy of a table that joins a publication can repeat its first rows.
-create_pipeline($node, 'later', publication => 'inserts', options => { snapshot => 'none', envelope => 'plain', operations => 'insert' });
+create_pipeline($node, 'later', publication => 'inserts',
+	options => { snapshot => 'none', envelope => 'plain', operations => 'insert', generated_columns => \0, auto_repair => 'off' });
 query($node, <<'SQL');
 CREATE TABLE joins (a int NOT NULL, double int GENERATED ALWAYS AS (a * 2) STORED, PRIMARY KEY (double));
 CREATE TABLE keyless (a int);

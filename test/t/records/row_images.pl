@@ -16,12 +16,13 @@ query($node, 'CREATE EXTENSION citext');
 my $gone = '"__debezium_unavailable_value"';
 my @envelopes = ('debezium', 'plain');
 
-# Creates two pipelines for the same tables, one for each envelope.
+# Creates two pipelines for the same tables, one for each envelope. Their records show what PostgreSQL has logged.
 sub both
 {
 	my ($name, @tables) = @_;
 
-	create_pipeline($node, "${name}_$_", tables => \@tables, options => { envelope => $_, topic_partitions => 1 }) foreach @envelopes;
+	create_pipeline($node, "${name}_$_", tables => \@tables,
+		options => { envelope => $_, toast => 'placeholder', topic_partitions => 1 }) foreach @envelopes;
 	return;
 }
 
@@ -189,7 +190,7 @@ SQL
 my @family = ('parents', 'children', 'grandchildren');
 my @all    = ('insert', 'update', 'delete', 'truncate');
 create_pipeline($node, 'asked', tables => \@family, options => { operations => \@all, topic_partitions => 1, metadata_headers => \1 });
-create_pipeline($node, 'not_asked', tables => \@family, options => { topic_partitions => 1 });
+create_pipeline($node, 'not_asked', tables => \@family, options => { auto_repair => 'off', topic_partitions => 1 });
 query($node, <<'SQL');
 BEGIN;
 INSERT INTO parents VALUES (1);
