@@ -5,12 +5,12 @@
  *	ALTER TABLE visits DETACH PARTITION visits_p2025;
  *	ALTER PUBLICATION ... DROP TABLE visits_p2025;		-- for each publication that lists the table
  *
- * From version 5.1 on, pg_partman removes an old partition like this.  If the detached table matches a pipeline's
- * patterns, it has just joined that pipeline.  Nobody may alter a pipeline's own publications, so the second command
- * would fail, and with it the maintenance that also creates the next partitions.
+ * From version 5.1 on, pg_partman removes an old partition like this.  With "partitions": "leaf" the table is in a
+ * pipeline's own publications.  Nobody may alter those, so the second command would fail, and with it the maintenance
+ * that also creates the next partitions.
  *
- * That command is therefore skipped if a function runs it in the transaction of the DETACH.  The pipeline's patterns
- * alone decide whether the table is sent, as after any other DETACH.
+ * That command is therefore skipped if a function runs it in the transaction of the DETACH.  The table stays in the
+ * pipeline, as after any other DETACH.
  */
 #include "postgres.h"
 

@@ -279,6 +279,14 @@ may_leave_topic(const TkDefinition *d, const TkTouched *table)
 		(!will_take_over(d, table->relid) || tk_find_vacated(d, table->relid)->relid == table->relid);
 }
 
+/* A job for retention may move a detached partition to a schema of archives.  Its warning then stays dismissed. */
+static bool
+is_moved_archive(const TkDefinition *d, const TkTouched *table)
+{
+	return tk_find_reason_to_hold_back(d, table->relid) != NULL && tk_is_wanted_by_patterns(d, table->relid) &&
+		strcmp(table->name, get_rel_name(table->relid)) == 0;
+}
+
 static void
 follow_departure(const TkDefinition *d, const TkTouched *table)
 {
@@ -288,7 +296,7 @@ follow_departure(const TkDefinition *d, const TkTouched *table)
 
 	if (table->dropped)
 		(void) tk_take_column_events(d, table->relid, NULL);
-	else if (renamed)
+	else if (renamed && !is_moved_archive(d, table))
 		tk_withdraw_warnings(d, table->relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
 	if (renamed)
 		tk_rename_in_hints(d, table->relid, quote_qualified_identifier(table->schema, table->name));

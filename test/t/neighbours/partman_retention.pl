@@ -8,8 +8,8 @@ use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 use TransactionalKafka;
 
-# The warnings must stay until the test has read them.  A retired partition is to get a snapshot.
-use_options(auto_repair => 'off', resend_history => \1);
+# The warnings must stay until the test has read them.
+use_options(auto_repair => 'off');
 
 chomp(my $shared = qx(pg_config --sharedir));
 my ($control) = grep { -e } map { "$_$shared/extension/pg_partman.control" } $ENV{TK_STAGE}, '';
@@ -65,32 +65,46 @@ sub list_warnings
 		FROM kafka.warnings WHERE kind <> 'partition_removed'));
 }
 
-# A pipeline in the server
+sub list_retired
+{
+	my ($node, $pipeline) = @_;
+
+	return query($node, qq(SELECT "table" FROM kafka.pipeline_tables WHERE pipeline = '$pipeline' AND "table"::text ~ '_p'));
+}
+
+# Pipelines in the server. The publications of the second one have the partitions.
 {
 	my $node = new_node('main');
 
 	create_server($node);
 	create_events($node);
 	create_pipeline($node, 'retained', options => { include => 'public\..*' });
-	is(retire($node, 0), '', "the application's role retires a partition that joins a pipeline");
+	create_pipeline($node, 'retained_leaves', options => { include => 'public\..*', partitions => 'leaf' });
+	is(retire($node, 0), '', "the application's role retires a partition that is in a pipeline");
 	is(retire($node, 10, role => 'NONE'), '', 'a superuser retires such a partition');
+	is(list_retired($node, 'retained'), '', 'the retired tables do not join by the pattern');
+	is(list_warnings($node), '', 'the retired tables have no warning');
+	query($node, q(SELECT kafka.add_table('retained', 'events_p0')));
 	settle($node, 'retained');
 	query($node, q(UPDATE events_p0 SET what = 'late'));
-	settle($node, 'retained');
-	is(list_operations('retained.public.events_p0'), 'ru', 'the pipeline sends the table as after any other DETACH');
-	is(list_warnings($node), '', 'the retired tables have no warning');
+	foreach my $pipeline (qw(retained retained_leaves))
+	{
+		settle($node, $pipeline);
+		is(list_operations("$pipeline.public.events_p0"), 'ru', "$pipeline: the table is sent as after any other DETACH");
+	}
 
-	my $own = query($node, 'SELECT min(pubname) FROM pg_publication');
+	my $own = query($node, q(SELECT min(pubname) FROM pg_publication_tables WHERE tablename = 'events_p10'));
 
 	like(try_sql($node, "DO \$\$ BEGIN ALTER PUBLICATION $own DROP TABLE events_p0; END \$\$"),
-		qr/ERROR: .*pipeline "retained"/, "a later transaction can't take the table out of the pipeline's publication");
+		qr/ERROR: .*pipeline "retained_leaves"/, "a later transaction can't take the table out of the pipeline's publication");
 	like(try_sql($node, "BEGIN; ALTER TABLE events DETACH PARTITION events_p20;
 		ALTER PUBLICATION $own DROP TABLE events_p20"),
-		qr/ERROR: .*pipeline "retained"/, 'a command that the user has typed is refused, and not skipped');
+		qr/ERROR: .*pipeline "retained_leaves"/, 'a command that the user has typed is refused, and not skipped');
 	query($node, 'CREATE PUBLICATION theirs FOR TABLE events_p20');
 	is(retire($node, 20, role => 'NONE'), '', "a superuser retires a partition that is in a user's publication too");
 	is(query($node, q(SELECT count(*) FROM pg_publication_tables WHERE pubname = 'theirs')),
 		0, "the table has left the user's publication");
+	query($node, q(CALL kafka.drop_pipeline('retained_leaves')));
 	is(retire($node, 30, settings => { schema => q('archive') }), '', "a partition moves to a schema that isn't sent");
 	is(list_warnings($node), '', 'no warning claims that this partition has left rows in a topic of its own');
 	$node->stop;
@@ -120,8 +134,11 @@ sub list_warnings
 	$relay = $deploy->('successor');
 	is(list_operations('retention_lost.public.events'), 'r' x 10 . 'uuc',
 		"the root's topic gets their last changes, and the row of a new partition once");
-	is(list_operations('retention_lost.public.events_p0'), 'r', 'the retired table is sent as after any other DETACH');
+	is(list_retired($relay, 'retention_lost'), '', 'the retired tables stay out, as after any other DETACH');
 	is(list_warnings($relay), '', 'no warning calls for a repair');
+	query($relay, q(SELECT kafka.add_table('retention_lost', 'events_p0')));
+	settle($relay, 'retention_lost');
+	is(list_operations('retention_lost.public.events_p0'), 'r', 'add_table() sends a retired table');
 	$_->stop foreach $relay, $node;
 }
 
@@ -162,12 +179,20 @@ is_deeply(ask_relays($count_doubts), $doubts, 'no copy is in doubt, so no relay 
 
 my @retired = qw(public.events_p0 public.events_p10 public.events_p20 archive.events_p30);
 
+foreach my $name (sort keys %relays)
+{
+	is(list_retired($relays{$name}, "retention_$name"), '', "$name: the retired tables do not join by the pattern");
+	is(list_warnings($relays{$name}), '', "$name: the retired tables have no warning")
+	  or diag query($relays{$name}, 'SELECT * FROM kafka.warning');
+	query($relays{$name}, "SELECT kafka.add_table('retention_$name', '$_')") foreach @retired;
+}
+await_relays();
 query($source, "UPDATE $_ SET what = 'late'") foreach @retired;
 await_relays();
 foreach my $name (sort keys %relays)
 {
-	is(list_operations("retention_$name.$_"), 'ru', "$name: $_ is sent as after any other DETACH") foreach @retired;
-	is(list_warnings($relays{$name}), '', "$name: the retired tables have no warning");
+	is(list_operations("retention_$name.$_"), 'ru', "$name: $_ is sent after add_table()") foreach @retired;
+	is(list_warnings($relays{$name}), '', "$name: the added tables have no warning");
 }
 
 is(retire($source, 40, settings => { keep_index => 'false' }), '', 'a retired partition loses its primary key');
@@ -175,6 +200,8 @@ is(try_sql($source, 'UPDATE events_p40 SET what = NULL'), '', 'the table without
 is(retire($source, 50, settings => { keep_table => 'false' }), '', 'a retired partition is dropped');
 is(retire($source, 60, then => 'DROP TABLE events_p60'), '', "the maintenance's transaction drops the retired table");
 is(retire($source, 70, then => q(UPDATE events_p70 SET what = 'unseen')), '', 'that transaction writes to the table');
+catch_up($_) foreach values %relays;
+query($relays{$_}, "SELECT kafka.add_table('retention_$_', 'events_p70')") foreach keys %relays;
 await_relays();
 is(query($relays{kept}, 'SELECT what FROM events_p70'), 'unseen', 'a comparison brings that write to the copy');
 is_deeply(fold_topic("retention_$_.public.events_p70"), ['{"id":70,"what":"unseen"}'], "$_: the topic has that write")
