@@ -472,6 +472,9 @@ subtest 'a table is loaded after a restore, into a publication FOR ALL TABLES' =
 	system_or_bail('pg_restore', '-d', $node->connstr('everything'), "$dump-T");
 	in_both('CALL kafka.resume(%p)');
 	system_or_bail('pg_restore', '-d', $node->connstr('everything'), "$dump-t");
+
+	# The row is loaded before the key, and the topic is compacted. So it is the automatic repair that sends the row.
+	wait_until { consume('ruled_everything.public.late') > 0 } 'the repair';
 	last_is('late', { id => 1 }, 'it has its kept mask');
 };
 
