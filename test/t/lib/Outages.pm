@@ -104,13 +104,13 @@ sub hold_at
 	return;
 }
 
-# Leaves a transaction of another producer open in a topic.
+# Leaves a transaction of another producer open in a topic. The records have a key, which a compacted topic needs.
 sub begin_foreign
 {
 	my ($address, $topic, $id) = (@_, 'foreign');
 	my $input = "foreign\n" x 2000;
 	my $producer = kcat_start_writer($address, $topic, \$input,
-		-X => "transactional.id=$id", qw(-X transaction.timeout.ms=600000));
+		-X => "transactional.id=$id", qw(-X transaction.timeout.ms=600000 -k foreign));
 
 	wait_until {
 		$producer->pump_nb;

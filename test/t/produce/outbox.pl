@@ -48,6 +48,9 @@ CREATE TABLE outbox (id uuid PRIMARY KEY, aggregatetype varchar(255) NOT NULL, a
 	type varchar(255) NOT NULL, payload jsonb);
 CREATE TABLE orders (id int PRIMARY KEY, total numeric);
 SQL
+
+# The table will lose its key and its route, and a compacted topic would take none of its rows then.
+create_topic('shop.public.outbox', { partitions => 1 });
 outbox('shop', 'outbox', tables => ['orders']);
 query($node, <<'SQL');
 BEGIN;

@@ -87,7 +87,7 @@ foreach my $case (@crashes)
 	$node->psql('postgres', <<"SQL");
 BEGIN;
 INSERT INTO prod_t VALUES ($one);
-SELECT kafka.produce('prod_stream', '{"id": $two}'::jsonb);
+SELECT kafka.produce('prod_stream', '{"id": $two}'::jsonb, key => '{"id":$two}');
 INSERT INTO prod_t VALUES ($three);
 COMMIT;
 SQL
