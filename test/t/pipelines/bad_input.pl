@@ -309,6 +309,12 @@ sub await_process_state
 	return;
 }
 
+# The repair after the TRUNCATE has a slot for a while.
+wait_until {
+	query($node, q(SELECT NOT EXISTS (SELECT FROM kafka.warnings WHERE pipeline = 'bad_good')
+		AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'transactional_kafka repairer'))) eq 't'
+}
+'the end of the repair';
 my $free = query($node, q(SELECT current_setting('max_worker_processes')::int - count(*) FROM pg_stat_activity
 	WHERE backend_type ~ 'transactional_kafka (?!scout)|logical replication launcher'));
 my @fillers = map { "bad_fill$_" } 1 .. $free;

@@ -45,7 +45,9 @@ subtest 'a physical standby promoted, the old primary still alive as a zombie' =
 	my $standby = PostgreSQL::Test::Cluster->new('standby');
 
 	create_server($primary);
-	table_pipeline($primary, 'promoted');
+
+	# A repair would send the rows of the aborted checkpoint, and so hide whether the zombie has committed them.
+	table_pipeline($primary, 'promoted', options => { auto_repair => 'off' });
 	$primary->backup('online');
 	$standby->init_from_backup($primary, 'online', has_streaming => 1);
 	$standby->append_conf('postgresql.conf', 'hot_standby = off');    # so it has no slot at the promotion

@@ -140,6 +140,9 @@ foreach my $value (map { value($_) } consume('re_big.public.big'))
 is(scalar(grep { $_ eq '2' } values %last), 2000, 'after ALTER TABLE has rewritten the table its rows have the new values');
 
 query($node, 'TRUNCATE big; INSERT INTO big SELECT i, 3 FROM generate_series(1, 2000) i');
+
+# A later repair of the TRUNCATE would find the topic equal, and so settle the next warning too.
+wait_until { query($node, q(SELECT count(*) FROM kafka.warnings WHERE pipeline = 're_big')) eq '0' } 'the repair';
 set_failpoint($node, 'snapshot-chunk:wait');
 my $log = -s $node->logfile;
 query($node, q(SELECT kafka.resync('re_big')));
