@@ -170,7 +170,7 @@ warn_of_unlogged_key(const char *column, Oid leaf, const TkChange *change)
 		return;
 	tk_warn_later(TK_WARNING_KEY_MISSING, leaf,
 				  psprintf(change->operation == TK_DELETE ?
-						   "a DELETE of table %s was sent without a key: its replica identity lacks \"%s\"" :
+						   "a DELETE of table %s came without its key: its replica identity lacks \"%s\"" :
 						   "an UPDATE of table %s may have changed the key: its replica identity lacks \"%s\"",
 						   tk_qualified_name(leaf), tk_shown(column)), NULL);
 }

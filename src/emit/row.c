@@ -129,9 +129,9 @@ find_unlogged_option(const TkRowChange *row)
 	return trouble;
 }
 
-/* Returns why no row of the table can be sent.  This is asked at each row, because the reason may pass. */
+/* Returns why the table doesn't fit its options, or can't have a topic.  Otherwise the table has its route. */
 static inline TkTableTrouble
-find_trouble(const TkRowChange *row)
+find_misfit(const TkRowChange *row)
 {
 	TkRelation *relation = row->change.relation;
 	bool		needs_key = row->change.operation != TK_TRUNCATE;
@@ -168,8 +168,16 @@ find_trouble(const TkRowChange *row)
 		relation->route = tk_table_route(&row->id, relation->relid, relation->schema, relation->table, &trouble);
 	if (trouble.reason == NULL && row->change.operation == TK_DELETE && row->change.old_kind == 'K')
 		trouble = find_unlogged_option(row);
-	if (trouble.reason != NULL)
-		return trouble;
+	return trouble;
+}
+
+/* Returns why the topic or the schema registry refuses the rows of a table that fits. */
+static inline TkTableTrouble
+find_refusal(const TkRowChange *row)
+{
+	TkRelation *relation = row->change.relation;
+	bool		needs_key = row->change.operation != TK_TRUNCATE;
+	TkTableTrouble trouble = {0};
 
 	Assert(relation->route != NULL);
 	if (relation->nkeys == 0 && needs_key && ((const TkTopicRoute *) relation->route)->compacted)
@@ -184,6 +192,15 @@ find_trouble(const TkRowChange *row)
 	else if (relation->schemas != NULL)
 		tk_register_table(relation, &trouble);
 	return trouble;
+}
+
+/* Returns why no row of the table can be sent.  This is asked at each row, because the reason may pass. */
+static inline TkTableTrouble
+find_trouble(const TkRowChange *row)
+{
+	TkTableTrouble trouble = find_misfit(row);
+
+	return trouble.reason != NULL ? trouble : find_refusal(row);
 }
 
 static inline void
@@ -425,8 +442,7 @@ leave_out_keyless(const TkChange *change)
 	bool		lacks_key = change->operation == TK_DELETE ? !tk_has_old_key(change) :
 	change->operation != TK_TRUNCATE && relation->nkeys == 0;
 
-	if (likely(!lacks_key) || relation->route == NULL || relation->missing_key != NULL || tk_wants_dead_letters() ||
-		!tk_is_compacted_by_default(relation->route, relation->relid))
+	if (likely(!lacks_key) || tk_wants_dead_letters() || !tk_is_compacted_by_default(relation->route, relation->relid))
 		return false;
 	tk_warn_of_left_out(relation->relid, change->operation != TK_INSERT, "it has no key, and its topic is compacted");
 	return true;
@@ -479,9 +495,15 @@ tk_emit_row(const TkRowChange *row)
 	}
 
 	begin_delivery(&delivery, row);
-	trouble = find_trouble(row);
-	if (leave_out_keyless(&row->change))
-		return;
+
+	/* A misfit stops the pipeline on any topic, and its remedy lets the change be sent. */
+	trouble = find_misfit(row);
+	if (likely(trouble.reason == NULL))
+	{
+		if (leave_out_keyless(&row->change))
+			return;
+		trouble = find_refusal(row);
+	}
 	if (unlikely(trouble.reason != NULL))
 	{
 		if (tk_is_table_skipped(relation->relid, row->id.commit_lsn))
