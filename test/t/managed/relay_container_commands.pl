@@ -183,7 +183,7 @@ is(run('health'), qq(1: unhealthy\nthe relay was removed. "kafka-relay recreate"
 like(run(qw(recreate --yes)), qr/^0: .*agree with the file/s, 'recreate undoes the removal');
 is(query($relay, 'SELECT count(*) FROM kafka.pipelines'), 2, 'both pipelines are back');
 
-query($source, q(INSERT INTO orders (card) SELECT string_agg(md5(i::text), '') FROM generate_series(1, 100000) i));
+query($source, q(INSERT INTO orders (card) SELECT string_agg(md5(i::text), '') FROM generate_series(1, 270000) i));
 $container->health_becomes(qr/"daily_late": failed/, 'a row that is too large stops a pipeline');
 like(run(qw(pause daily_late)), qr/^0: /, 'a failed pipeline can be paused');
 like(run('apply'), qr/^0: /, 'the file is applied');

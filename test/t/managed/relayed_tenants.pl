@@ -29,8 +29,11 @@ CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, t
 SQL
 query($relay, "CALL kafka.create_relay('tn', " . quote(address_of($source) . ' user=admin') . store_argument() . ')');
 $demote->();
+
+# A compacted topic would not take the inserts between two keys.
 create_pipeline($relay, 'tn', options => {
 	include          => 'public.(alone|lent|halfway|outbox)',
+	compact_topics   => \0,
 	topic_partitions => 1,
 	tables           => { outbox => { route => 'outbox' } }
 });

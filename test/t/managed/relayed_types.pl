@@ -34,7 +34,7 @@ query($relay, q(CALL kafka.alter_relay('ty', options => '{"generated_columns": f
 create_pipeline($relay, 'ty', options => {
 	include          => '.*',
 	exclude          => '.*_new',
-	follow           => 'name',
+	auto_repair      => 'off',
 	topic_partitions => 1,
 	tables           => { outbox => { route => 'outbox' }, plain => { mask => { secret => { truncate => 2 } } } }
 });
