@@ -149,9 +149,11 @@ translate_snapshot(TkConnector *c)
 		tk_add_note(c, RESTARTS);
 	}
 
-	/* A connector sends no row again by itself, deletes no key without a DELETE, and knows no swap of tables. */
+	/*
+	 * A connector sends no row again by itself, and deletes no key without a DELETE.  Its settings hold for
+	 * names, so "follow" keeps its default: the new table of a swap must get the masks.
+	 */
 	tk_add_option(c, NULL, "auto_repair", tk_write_string("off"));
-	tk_add_option(c, NULL, "follow", tk_write_string("table"));
 	if (!copies)
 	{
 		tk_add_option(c, NULL, "snapshot", tk_write_string("none"));
