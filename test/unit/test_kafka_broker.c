@@ -644,12 +644,13 @@ a_record_that_is_too_large_is_named(void)
 	TkTopicSpec spec = {1, 1, 1, small};
 	TkProducer *p = producer(name("tx-large"));
 	TkKafkaError error;
-	size_t		len = 2000000;
-	char	   *value = malloc(len);
+	size_t		len = 64000000;
+	char	   *value = calloc(len, 1);
 	int			i;
 
-	for (i = 0; (size_t) i < len; i++)
-		value[i] = (char) ('a' + i * 7 % 26);
+	/* The broker's limit applies after compression. */
+	for (i = 0; i < 30000; i++)
+		value[i] = (char) random_u32();
 	OK(tk_topic_create(p, topic, &spec, &patient, &error));
 
 	/* a record beyond the client's limit is refused, and the transaction continues without it */
@@ -657,7 +658,7 @@ a_record_that_is_too_large_is_named(void)
 	CHECK_INT(tk_producer_send(p, tk_producer_topic(p, topic, &error), TK_PARTITION_BY_KEY, "large-key", 9,
 							   value, len, NULL, 0, 0, &error), TK_KAFKA_ABORT);
 	CHECK_INT(error.cause, TK_CAUSE_OVERSIZE);
-	CHECK(strstr(error.message, topic) && strstr(error.message, "large-key") && strstr(error.message, "2000009"));
+	CHECK(strstr(error.message, topic) && strstr(error.message, "large-key") && strstr(error.message, "64000009"));
 	OK(put(p, topic, "k", "small", &error));
 	OK(tk_producer_flush(p, &patient, &error));
 	OK(tk_producer_commit(p, &patient, &error));

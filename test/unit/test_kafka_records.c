@@ -365,6 +365,9 @@ a_refused_record_is_known_when_a_later_one_fails(void)
 	int64_t		last;
 	size_t		len = sizeof(value);
 
+	/* The broker's limit applies after compression. */
+	for (size_t i = 0; i < len; i++)
+		value[i] = (char) random_u32();
 	OK(tk_topic_create(p, topic, &spec, &patient, &error));
 
 	/*

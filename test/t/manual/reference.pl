@@ -259,10 +259,10 @@ subtest 'null restores the defaults of the options of a relay' => sub {
 	have_same_names([ keys %$rows ], \@options, 'all options');
 	foreach my $option (sort @options)
 	{
-		my ($documented, $text) = map { s/`//gr } @{ $rows->{$option} };
-		my %opposite = (true => 'false', false => 'true');
+		my $documented = $rows->{$option}[0] =~ s/`//gr;
+		my %other = (true => 'false', false => 'true', kafka => '"disk"', password => '"aws"');
 
-		$alter->($option, $opposite{$documented} // $text =~ s/^with (\w+).*/"$1"/r);
+		$alter->($option, $other{$documented} // 'true');
 		push @unchanged, $option if ($read->($option) || $documented) eq $documented;
 		unlike($alter->($option, 'null'), qr/ERROR/, "$option takes null");
 		is($read->($option) || $documented, $documented, "null restores $option");
