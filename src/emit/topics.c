@@ -401,11 +401,14 @@ tk_note_cleanup(TkTopicRoute *route, const TkTopicSettings *settings)
 	check_planned_history(route, settings);
 }
 
-/* Kafka doesn't tell who has created a topic, so its settings and the options do.  That also holds for a successor. */
+/*
+ * Kafka doesn't tell who has created a topic, so its settings and the options do.  That also holds for a successor.  The
+ * option operations doesn't count, because a table that has lost its key often gets "insert" there.
+ */
 bool
 tk_is_compacted_by_default(const TkTopicRoute *route, Oid relid)
 {
-	return route->keeps_history && tk_options_allow_compaction(tk_pipeline->options, tk_table_entry(relid));
+	return route->keeps_history && tk_chooses_cleanup(tk_pipeline->options, tk_table_entry(relid));
 }
 
 /*

@@ -132,13 +132,18 @@ has_operations_of_rows(int operations)
 }
 
 bool
-tk_options_allow_compaction(const TkPipelineOptions *options, const TkTableEntry *entry)
+tk_chooses_cleanup(const TkPipelineOptions *options, const TkTableEntry *entry)
 {
-	return options->compact_topics && sends_tombstones(options) && (entry == NULL || !entry->outbox) &&
-		has_operations_of_rows(entry != NULL && entry->operations != 0 ? entry->operations : options->operations) &&
-		tk_find_topic_config(options, entry, POLICY) == NULL &&
+	return options->compact_topics && tk_find_topic_config(options, entry, POLICY) == NULL &&
 		tk_find_topic_config(options, entry, "retention.ms") == NULL &&
 		tk_find_topic_config(options, entry, "retention.bytes") == NULL;
+}
+
+bool
+tk_options_allow_compaction(const TkPipelineOptions *options, const TkTableEntry *entry)
+{
+	return tk_chooses_cleanup(options, entry) && sends_tombstones(options) && (entry == NULL || !entry->outbox) &&
+		has_operations_of_rows(entry != NULL && entry->operations != 0 ? entry->operations : options->operations);
 }
 
 static bool

@@ -34,6 +34,9 @@ extern TkTopicWish tk_wish_for_topic(const TkDefinition *d, const TkPipelineOpti
  */
 extern TkTopicWish tk_wish_for_table_topic(const TkSentTable *table, bool is_shared);
 
+/* Do the options leave it to the pipeline how long the table's topic keeps records?  entry may be NULL. */
+extern bool tk_chooses_cleanup(const TkPipelineOptions *options, const TkTableEntry *entry);
+
 /* Do the options let the pipeline compact the table's topic?  The table's key decides the rest.  entry may be NULL. */
 extern bool tk_options_allow_compaction(const TkPipelineOptions *options, const TkTableEntry *entry);
 

@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use AutoRepair qw(becomes);
 use Test::More;
 use TransactionalKafka;
 
@@ -74,5 +75,12 @@ shows('outbox skipped', '... which a repair does not settle, unlike those of the
 
 query($node, q(INSERT INTO outbox (id, payload) VALUES (2, repeat('x', 200000))));
 shows('outbox skipped', 'a single event that is left out has the same warning');
+
+query($node, q(CALL kafka.drop_pipeline('left_out'); CREATE TABLE visits (id int PRIMARY KEY)));
+create_pipeline($node, 'left_keyless', tables => ['visits']);
+query($node, $_) foreach q(SELECT kafka.set_table('left_keyless', 'visits', '{"operations": "insert"}')),
+  'ALTER TABLE visits DROP CONSTRAINT visits_pkey', 'INSERT INTO visits VALUES (1)';
+becomes($node, q(SELECT kind FROM kafka.warnings WHERE reason ~ 'has no key, and its topic is compacted'),
+	'rows_missing', 'a table that sends only inserts since it has lost its key does not stop at its compacted topic');
 
 done_testing();
