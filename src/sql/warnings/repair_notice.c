@@ -10,6 +10,7 @@
 
 #include "catalog/pg_class.h"
 #include "storage/bufmgr.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
@@ -55,6 +56,18 @@ estimate_bytes(Oid relid, bool is_locked)
 	return bytes * BLCKSZ + (OidIsValid(toast) ? estimate_bytes(toast, is_locked) : 0);
 }
 
+/* The statistics have no size for a table that was just loaded, so they serve only if the lock is not free. */
+static int64
+measure_leaf(Oid leaf)
+{
+	bool		is_locked = ConditionalLockRelationOid(leaf, AccessShareLock);
+	int64		bytes = estimate_bytes(leaf, is_locked);
+
+	if (is_locked)
+		UnlockRelationOid(leaf, AccessShareLock);
+	return bytes;
+}
+
 static void
 add_plan(Repairs *repairs, const TkDefinition *d, const TkRepairPlan *plan)
 {
@@ -66,7 +79,7 @@ add_plan(Repairs *repairs, const TkDefinition *d, const TkRepairPlan *plan)
 		repairs->kinds |= TK_WARNING_BIT(tk_find_warning_kind(tk_get_text(lfirst(lc), "kind")));
 	foreach(lc, tk_sent_leaves_of(d, plan->relid))
 	{
-		repairs->bytes += estimate_bytes(lfirst_oid(lc), tk_is_locked_here(lfirst_oid(lc), AccessExclusiveLock));
+		repairs->bytes += measure_leaf(lfirst_oid(lc));
 		repairs->lacks_size |= tk_is_supplied(lfirst_oid(lc));
 	}
 }
