@@ -180,11 +180,11 @@ CAUSE(TOPIC_UNUSABLE, "topic_unusable", "Create the topic, or grant its ACLs, th
 	  DIVERT_STEP)
 CAUSE(OPTION_REFUSED, "option_refused", "$advice Then " RESUME ".", CORRECT_STEP)
 CAUSE(TOPIC_CONFIG_REFUSED, "topic_config_refused", "Correct the option topic_config: SELECT "
-	  "kafka.alter_pipeline($name, '{\"topic_config\": <settings>}'). A table's own one needs kafka.set_table(). "
+	  "kafka.alter_pipeline($name, '{\"topic_config\": <settings>}'). If a table has it too, correct it there. "
 	  "Then " RESUME ".",
 	  SAY("Correct the pipeline's or the table's \"topic_config\" in the file, and apply it."))
 CAUSE(TOPIC_PARTITIONS_REFUSED, "topic_partitions_refused", "Correct the option topic_partitions: SELECT "
-	  "kafka.alter_pipeline($name, '{\"topic_partitions\": <number>}'). A table's own one needs kafka.set_table(). "
+	  "kafka.alter_pipeline($name, '{\"topic_partitions\": <number>}'). If a table has it too, correct it there. "
 	  "Then " RESUME ".",
 	  SAY("Correct the pipeline's or the table's \"topic_partitions\" in the file, and apply it."))
 CAUSE(WATERMARKS_UNSUPPORTED, "watermarks_unsupported", "SELECT kafka.alter_pipeline($name, '{\"watermark_interval\": "
