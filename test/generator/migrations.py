@@ -12,8 +12,8 @@ REWRITTEN = PROMOTED | {"numeric(10,2)": "numeric(14,4)", "date": "timestamp wit
 AWAY = {"repeats": True, "gaps": True}  # the facts of a table that is copied again
 REWRITE_WARNINGS = ["rewritten", "value_missing", "field_moved"]
 # After these migrations the topic may have the only copy of a key, for this cause.
-LOSSES = {"drop_partition": "partition_removed", "detach_partition": "partition_removed", "swap": "replaced",
-          "rejoin": "replaced"}
+LOSSES = {"drop_partition": "partition_removed", "detach_partition": "partition_removed",
+          "truncate_partition": "partition_removed", "swap": "replaced", "rejoin": "replaced"}
 # These statements are cues for relay_faults.py.
 READ_SLOWLY = "SELECT 'the relay reads slowly'"
 AWAIT_DIFFERENCE = "SELECT 'the relay has found rows that differ'"
@@ -309,7 +309,7 @@ def resync(author):
 
 def cancel_snapshot(author):
     author.run(f"SELECT kafka.cancel_snapshot('$pipeline', {literal(author.scenario.table)})", warns=["rows_missing"],
-               gaps=True)
+               gaps=True, cancelled=True)
 
 
 def unlogged_partition(author):
@@ -402,11 +402,20 @@ def weigh_migrations(author):
         "retype_masked": 2 * harmful * ("mask" in options)}
 
 
+def is_archiving(author, name):
+    """A table's only partition is the whole table. A swap drops the old table, which only own publications follow."""
+    if name == "truncate_partition":
+        return author.scenario["layout"] != "partitions" or len(author.scenario["parts"]) > 1
+    if name == "swap":
+        return author.round.has_publication or not author.round.follows_name
+    return name in LOSSES
+
+
 def migrate(author):
     name = author.pick(weigh_migrations(author))
     if name == "nothing":
         return
-    before = repairs.read_versions(author.scenario) if name in LOSSES and author.round.auto_repair else None
+    before = repairs.read_versions(author.scenario) if author.round.auto_repair and is_archiving(author, name) else None
     MIGRATIONS[name](author)
     if before is not None and not author.round.main.has_failed():
         repairs.note_loss(author.scenario, LOSSES[name], before)

@@ -18,6 +18,7 @@ TAKEN_UP = OF_KEYS | {"rewritten", "column_added", "label_renamed", "renamed", "
                       "rows_missing", "value_missing"}
 OBSTACLES = {"no key": "has no key", "an unlogged partition": "the WAL lacks", "rows with the same key": "the same key",
              "no ranges": "store"}
+CANCELLED = "was cancelled"
 AUTO_DELETE = ([], ["partition_removed"], ["partition_removed", "replaced"], ["partition_removed", "replaced"])
 
 
@@ -62,6 +63,7 @@ class Expectation:
     def __init__(self, scenario):
         self.scenario = scenario
         self.left = []  # the warnings about its present topic: kind, what auto_repair says, and whether it tries again
+        self.lacks_snapshot = False  # No repair takes up the warning of cancel_snapshot().
 
     @functools.cached_property
     def table(self):
@@ -85,6 +87,8 @@ class Expectation:
             reasons.update({} if "replaced" in scenario["auto_delete"] else {'lacks "replaced"': lambda version: True})
         if "topic" in scenario["options"] and (round_.plain or "renamed" in scenario["warns"]):
             reasons["records don't prove them to be this table's"] = lambda version: True
+        if "key_changed" in scenario["warns"]:
+            reasons["the old keys of rows that have got new ones"] = lambda version: True
         if scenario["widened_rows"] and (round_.format != "json" or "schemas" in round_.options):
             reasons["their deletes will miss"] = lambda version: version // 1000 <= scenario["widened_rows"]
         return reasons
@@ -106,7 +110,7 @@ class Expectation:
         conditions = [condition for reason, condition in self.list_reasons_for_keys().items() if self.is_given(reason)]
         return [("unmended", f"{kind}: {text}")
                 for kind, text in compare.find_differences(self.scenario, self.scenario.events, self.table)
-                if kind in compare.FINAL
+                if kind in compare.FINAL and (kind == "stale" or not self.lacks_snapshot)
                 and not (kind == "stale" and any(condition(int(text.split()[-1])) for condition in conditions))]
 
 
@@ -126,11 +130,14 @@ def find_deleted_copies(scenario):
 
 
 def read_left(round_, expectations):
-    rows = round_.main.query('SELECT "table"::oid, topic, kind, auto_repair, retry_at FROM kafka.warning')
+    rows = round_.main.query('SELECT "table"::oid, topic, kind, reason, auto_repair, retry_at FROM kafka.warning')
     for each in expectations:
-        own = (each.scenario.table_oid, each.scenario.topic)
-        each.left = [(kind, says or "", retry_at is not None) for oid, topic, kind, says, retry_at in rows
-                     if kind in TAKEN_UP and oid == own[0] and (topic == own[1] or kind not in OF_KEYS)]
+        scenario = each.scenario
+        own = [(kind, says or "", retry_at is not None, scenario["cancelled"] and CANCELLED in reason)
+               for oid, topic, kind, reason, says, retry_at in rows
+               if kind in TAKEN_UP and oid == scenario.table_oid and (topic == scenario.topic or kind not in OF_KEYS)]
+        each.left = [warning for *warning, is_chosen in own if not is_chosen]
+        each.lacks_snapshot = len(each.left) < len(own)
 
 
 def await_end(round_, scenarios):

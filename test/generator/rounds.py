@@ -211,6 +211,9 @@ class Round:
     def write_creation(self, scenarios):
         first = {f"{each.schema}.{each['first'][0]}": each["first"][1] for each in scenarios if each["first"]}
         options = self.options | {"tables": {table: options for table, options in first.items() if options}}
+        if not self.is_verified:
+            # Later rounds have other tables in the same topics, and some of these have no key.
+            options["compact_topics"] = False
         tables = "publication => 'generated'" if self.has_publication else "tables => NULL"
         if first and self.membership == "tables":
             tables = f"tables => ARRAY[{', '.join(map(literal, first))}]::regclass[]"

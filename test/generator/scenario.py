@@ -16,11 +16,12 @@ from values import TYPES
 # of such rows; widened_rows: the rows up to this number were written before the key got another type;
 # new_values: a rewrite has made values that no cast gives; new_keys: also in the key; truncated_tree: a partitioned
 # table was truncated as a whole; misplaced: a relay may have published the table late; left_with: the value of warns
-# when the table last left the pipeline; lacks_ranges, joins_late, only_doubted: see supplied.py
+# when the table last left the pipeline; cancelled: a snapshot may have been cancelled;
+# lacks_ranges, joins_late, only_doubted: see supplied.py
 FIRST_FACTS = {"name": "t", "options": {}, "warns": frozenset(), "repeats": False, "gaps": False, "keyless": False,
                "auto_delete": (), "losses": frozenset(), "only_copies": frozenset(), "widened_rows": 0,
                "new_values": False, "new_keys": False, "truncated_tree": False, "misplaced": False,
-               "left_with": ()}
+               "left_with": (), "cancelled": False}
 
 DESCRIBE = """PREPARE describe(text) AS
 SELECT attrelid, attnum, attname, format_type(atttypid, atttypmod), attnotnull, attgenerated <> ''
