@@ -61,9 +61,9 @@ my $check = q(SELECT state, found FROM kafka.check('kafka', 'copies_all', '{%s}'
 like(query($node, sprintf $check, 'users', $options), qr/^warning\|its TRUNCATEs can't be sent/,
 	'check() tells of TRUNCATE in a compacted topic');
 query($node, 'CREATE TABLE derived (a int, id int GENERATED ALWAYS AS (a * 2) STORED PRIMARY KEY)');
-like(query($node, sprintf $check, 'derived', '{}'), qr/^missing\|key column "id" .* is not published/,
+like(query($node, sprintf $check, 'derived', '{"generated_columns": false}'), qr/^missing\|key column "id" .* is not published/,
 	'... and of a generated key');
-like(query($node, sprintf $check, 'derived', '{"generated_columns": true}'), qr/^ok/, '... unless it is sent');
+like(query($node, sprintf $check, 'derived', '{}'), qr/^ok/, '... unless it is sent');
 query($node, 'DROP TABLE derived');
 create_pipeline(
 	$node, 'copies_all',

@@ -6,6 +6,9 @@ use warnings;
 use Test::More;
 use TransactionalKafka;
 
+# A repair would send the rows again under their new names.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 create_server($node);
 

@@ -167,8 +167,12 @@ SQL
 is(tables_of($node, 'matched', 'own'), 'app.a app.keyless app.parted extra', 'a table leaves by a new name, or as a partition');
 becomes('matched.app.parted', 'id=1 id=11', '... whose rows are those of its root');
 
-like(as_keeper('DROP TABLE app.a; CREATE TABLE app.a (id int PRIMARY KEY, email text)'),
-	qr/is not sent: the table that had its name hid columns/, 'the successor of a masked table does not join by a pattern');
+my $replacement = 'DROP TABLE app.a; CREATE TABLE app.a (id int PRIMARY KEY, email text)';
+as_keeper("BEGIN; $replacement; INSERT INTO app.a VALUES (1, 'secret'), (2, 'secret'); COMMIT");
+becomes('matched.app.a', 'id=1 id=2', 'the successor of a masked table joins with its mask', 'id=1');
+as_keeper(q(SELECT kafka.alter_pipeline('matched', '{"follow": "table"}')));
+like(as_keeper($replacement), qr/is not sent: the table that had its name hid columns/,
+	'... and does not join by a pattern if the pipeline follows tables');
 fails_with($node, q(SELECT kafka.remove_table('matched', 'app.keyless')), qr/would join again/, 'remove_table() of a match', 'own');
 fails_with($node, q(SELECT kafka.add_table('matched', 'app.a_tmp')), qr/matches the option exclude/, 'add_table() against exclude', 'own');
 

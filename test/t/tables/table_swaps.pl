@@ -196,7 +196,12 @@ create_pipeline(
 	database    => 'everything',
 	publication => 'everything',
 	options     => {
-		tables => { copied => { mask => $hidden }, map { ("$_.t" => { mask => $hidden, topic => "swap_all.given.$_" }) } @all }
+		tables => {
+
+			# A compacted topic would not take the rows of CREATE TABLE AS, which have no key.
+			copied => { mask => $hidden, topic_config => { 'cleanup.policy' => 'delete' } },
+			map { ("$_.t" => { mask => $hidden, topic => "swap_all.given.$_" }) } @all
+		}
 	});
 query($node, q(CALL kafka.pause('swap_all')), database => 'everything');
 query($node, q(INSERT INTO renames.t VALUES (8, 'secret')), database => 'everything');

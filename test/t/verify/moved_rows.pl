@@ -98,15 +98,27 @@ foreach my $case (
 #
 # auto_repair, after a new mask and after more partitions
 #
+sub is_moved_in_two_steps
+{
+	my ($cause) = @_;
+
+	warnings_become($node, qr/\At redefined: stale keys stay, because they may be the old keys[^.]*\z/,
+		"auto_repair leaves the warning of $cause");
+	like(verify($node, 'moved_rows', 't'), qr/\Adifferent: 24 matching, \d+ stale\z/,
+		'... because it sends the rows, and deletes no key');
+	repair($node, 'moved_rows', 't', delete_stale => 1);
+	is(warning_kinds($node, 't'), '', "... which the user's repair does");
+	is_in_place('... so the rows have moved');
+	return;
+}
+
 query($node, q(SELECT kafka.alter_pipeline('moved_rows', '{"auto_repair": "all"}')));
 set_table('{"mask": {"customer": "hash"}}');
-warnings_become($node, '', 'auto_repair settles the warning of a new mask');
-is_in_place('... by moving the rows');
+is_moved_in_two_steps('a new mask');
 
 KafkaRequest::add_partitions(broker(), $topic, 5) == 0 or die 'no partitions were added';
 wait_until { query($node, "SELECT partitions FROM kafka.written_topic WHERE topic = '$topic'") == 5 } 'more partitions';
-warnings_become($node, '', 'and that of more partitions');
-is_in_place('... likewise');
+is_moved_in_two_steps('more partitions');
 ok((grep { $_->{partition} >= 3 } kept()), '... also to the new ones');
 
 #

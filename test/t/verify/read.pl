@@ -55,8 +55,8 @@ my ($example) = read_section('records', 'Look at the records') =~ /^```sql\n(.*?
 like(query($node, $example), qr/\{"id":301\}\|301$/, "the manual's example shows the newest record");
 
 pipe(my $input, my $lines) or die "pipe: $!";
-my $writer = kcat_start_writer($address, 'shop.public.orders', $input, qw(-X transactional.id=other));
-syswrite($lines, "uncommitted\n" x 4000);
+my $writer = kcat_start_writer($address, 'shop.public.orders', $input, qw(-K : -X transactional.id=other));
+syswrite($lines, "k:uncommitted\n" x 4000);
 wait_until { consume('shop.public.orders', broker => $address, isolation => 'read_uncommitted') > 3000 }
 'the records of an open transaction';
 is(read_rows("$orders, 2"), keys_of(300, 301), 'an open transaction is neither shown nor awaited');

@@ -23,10 +23,12 @@ CREATE TABLE parts_2 PARTITION OF parts FOR VALUES IN (2);
 INSERT INTO parts VALUES (1, 1);
 SQL
 
-my $advice = q(SELECT state, hint FROM kafka.check('kafka', 'expiring', '{t}', options => '%s')
+my $advice = q(SELECT state, hint FROM kafka.check('kafka', 'expiring', '{%s}', options => '%s')
 	WHERE item = 'retention');
-like(query($node, sprintf $advice, '{}'), qr/^ok\|.*"cleanup.policy": "compact"/, 'check() tells of compaction');
-is(query($node, sprintf $advice, '{"topic_config": {"cleanup.policy": "compact"}}'), '', '... unless it is chosen');
+query($node, 'CREATE TABLE days (day int PRIMARY KEY) PARTITION BY RANGE (day)');
+like(query($node, sprintf $advice, 'days', '{}'), qr/^ok\|.*"retention.ms": "-1"/, 'check() tells whose records expire');
+is(query($node, sprintf $advice, 'days', '{"topic_config": {"retention.ms": 1000}}'), '', '... unless that is chosen');
+is(query($node, sprintf $advice, 't', '{}'), '', '... or the topic keeps its table');
 create_pipeline($node, 'expiring', tables => [qw(t parts)], options => { topic_partitions => 1, toast => 'placeholder' });
 
 sub expire

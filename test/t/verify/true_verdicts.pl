@@ -51,7 +51,7 @@ is(warning_kinds($node, 't'), '', '... until the next verification');
 #
 query($node, <<'SQL');
 CREATE TABLE parent (id int PRIMARY KEY); CREATE TABLE child (PRIMARY KEY (id)) INHERITS (parent);
-SELECT kafka.add_table('verdicts', 'parent');
+SELECT kafka.add_table('verdicts', 'parent', '{"children": false}');
 INSERT INTO parent VALUES (1);
 SQL
 is(verify($node, 'verdicts', 'parent'), 'equal: 1 matching', 'an empty child hides nothing');

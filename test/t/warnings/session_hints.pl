@@ -100,9 +100,11 @@ follow_hint($node, hints_of($hash), [ [ qr/FOR PUBLIC/, \('0123456789abcdef' x 4
 query($node, $hash);
 is(masks_of('in_copy'), '{"mail": "hash"}', 'the secret goes into the user mapping that the pipeline uses');
 
-query($node, 'CREATE TABLE in_keyless (id int NOT NULL UNIQUE); INSERT INTO in_keyless VALUES (1)');
+query($node, 'CREATE TABLE in_unique (id int NOT NULL UNIQUE); INSERT INTO in_unique VALUES (1)');
+is_deeply([ last_row('said', 'in_unique'), list_kinds('said') ], [ { id => 1 }, '' ], 'a unique index needs no hint');
+query($node, 'CREATE TABLE in_keyless (id int); INSERT INTO in_keyless VALUES (1)');
 follow_warning_hint($node, 'in_keyless', 'not_sent', [qr/set_replica_identity/]);
-is_deeply([ last_row('said', 'in_keyless'), list_kinds('said') ], [ { id => 1 }, '' ], 'a table without a key joins');
+is_deeply([ last_row('said', 'in_keyless'), list_kinds('said') ], [ { id => 1 }, 'no_key' ], 'a table without a key joins');
 
 query($node, 'CREATE TABLE theirs (id int); INSERT INTO theirs VALUES (1); CREATE PUBLICATION theirs FOR TABLE theirs');
 my @said = hints_of(q(CALL kafka.create_pipeline('said_theirs', 'kafka', publication => 'theirs')));
