@@ -170,6 +170,9 @@ $relay->start;
 catch_up($relay);
 
 # One range is held when the snapshot is cancelled. No other read may be under way, because all share the rate.
+# The supervisor writes no notes while it is held, and with "confirm": "kafka" settle() would wait for them.
+query($relay, q(CALL kafka.alter_relay('ur', options => '{"confirm": "disk"}')));
+catch_up($relay);
 query($relay, q(ALTER SYSTEM SET transactional_kafka.max_read_rate = '1kB'));
 $relay->reload;
 create_pipeline($relay, 'ur_cancel', tables => ['many'], settle => 0, options => { topic_partitions => 1 });
