@@ -12,8 +12,8 @@ use TransactionalKafka;
 
 sub new
 {
-	my ($class, $broker, @fetching) = @_;
-	my $self = bless { broker => $broker, is_fetching => { map { $_ => 1 } @fetching } }, $class;
+	my ($class, $broker) = @_;
+	my $self = bless { broker => $broker }, $class;
 
 	$self->take_counts;
 	return $self;
@@ -74,12 +74,11 @@ sub apply_row
 		delete $rows->{$id};
 		return;
 	}
-	if (($row->{body} // '') eq $PLACEHOLDER && $self->{is_fetching}{$table})
+	if (($row->{body} // '') eq $PLACEHOLDER)
 	{
 		$counts->{owed}{"$table $id"}++;
 		$counts->{fetches}{$table}++;
 	}
-	elsif (($row->{body} // '') eq $PLACEHOLDER && $rows->{$id}) { $row->{body} = $rows->{$id}{body}; }
 	$rows->{$id} = $row;
 	return;
 }

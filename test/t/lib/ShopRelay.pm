@@ -2,8 +2,8 @@
 # its source, stores only the table "customers" beside those of "auto", and has only the ACLs of doc/connecting.md. It
 # has two pipelines:
 #
-#   year      sends snapshots and the outbox, to topics with a retention
-#   year_new  has "snapshot": "none" and compacted topics, so it fetches TOASTed values
+#   year      sends snapshots and the outbox, to topics whose records the test lets expire
+#   year_new  has "snapshot": "none"
 #
 # The source's statistics count only for the relay's role. So they tell which rows the relay has read, in whatever way.
 package ShopRelay;

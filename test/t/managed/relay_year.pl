@@ -8,7 +8,7 @@
 use strict;
 use warnings;
 
-use AgedShop qw(@TABLES $PLACEHOLDER create_shop start_writers await_writes stop_writers take_journal fetch_rows);
+use AgedShop qw(@TABLES create_shop start_writers await_writes stop_writers take_journal fetch_rows);
 use JSON::XS ();
 use List::Util qw(shuffle sum0 uniq);
 use ManagedSource;
@@ -26,7 +26,7 @@ plan skip_all => 'it needs pg_partman and pg_repack, which test/setup/install ge
 my $rows     = $ENV{TK_ROWS}   || 1000;
 my $rounds   = $ENV{TK_ROUNDS} || 1;
 my $shop     = ShopRelay->new;
-my $consumer = ShopConsumer->new($shop->kafka->address, 'documents');
+my $consumer = ShopConsumer->new($shop->kafka->address);
 my $json     = JSON::XS->new->canonical->allow_nonref;
 my $serial   = 0;
 
@@ -91,7 +91,11 @@ sub hold_writers
 #   interrupted  the tables whose fetches of TOASTed values may be repeated
 #
 
-my @interrupted = (interrupted => ['documents']);
+my @toasted     = qw(documents orders);
+my @interrupted = (interrupted => \@toasted);
+
+# A warning stays where consumers may still have expired rows, with their old values or after a lost delete.
+sub list_lasting { my ($kind, @tables) = @_; return [ map { "$_ $kind" } grep { $has_retention{$_} } @tables ]; }
 
 sub vacuum_full { migrate(map { "VACUUM FULL $_" } @TABLES, 'outbox'); return; }
 sub reindex     { migrate('REINDEX SCHEMA public', 'REINDEX TABLE CONCURRENTLY orders'); return; }
@@ -124,8 +128,7 @@ sub doubtful_file
 }
 
 # VACUUM FULL follows a rewrite that no event trigger has reported, and that has changed one value. The comparison that
-# finds it is followed by that of the repair. The repair also sends the orders whose records have placeholders,
-# because the rewrite may have changed these values.
+# finds it is followed by that of the repair.
 sub hidden_rewrite
 {
 	my @tables = by_tier(['payments'], [qw(customers documents orders payments visits)])->@*;
@@ -141,8 +144,7 @@ sub hidden_rewrite
 			migrate("VACUUM FULL $table");
 		}
 	});
-	return (compared => [ (@tables) x 2 ], mended => \@tables, repaired => [ grep { /orders/ } @tables ],
-		warned => [ map { "$_ rewritten" } grep { $has_retention{$_} } @tables ]);
+	return (compared => [ (@tables) x 2 ], mended => \@tables, warned => list_lasting('rewritten', @tables));
 }
 
 sub restart_relay { $shop->relay->restart; return @interrupted; }
@@ -209,20 +211,18 @@ sub add_column
 
 	$serial++;
 	migrate(map { "ALTER TABLE $_ ADD extra_$serial $definition" } @tables, 'outbox');
-	return (compared => \@tables, repaired => \@tables);
+	return (compared => \@tables, repaired => \@tables, warned => list_lasting('column_added', @tables));
 }
 
 sub default_column  { return add_column('boolean NOT NULL DEFAULT false', by_tier(['documents'], \@TABLES)->@*); }
 sub computed_column { return add_column('uuid DEFAULT gen_random_uuid()', by_tier(['orders'],    \@TABLES)->@*); }
 
-# The warnings stay where consumers may still have expired rows, with their old values.
 sub rewrite
 {
 	my @tables = by_tier([qw(customers visits)], \@TABLES)->@*;
 
 	migrate(map { "ALTER TABLE $_ ALTER amount TYPE bigint USING amount + 1" } @tables);
-	return (compared => \@tables, repaired => \@tables,
-		warned => [ map { "$_ rewritten" } grep { $has_retention{$_} } @tables ]);
+	return (compared => \@tables, repaired => \@tables, warned => list_lasting('rewritten', @tables));
 }
 
 # The keys stay, but nothing proves that for the expired rows.
@@ -257,7 +257,7 @@ sub lost_volume
 	$holder->('COMMIT');
 	await_writes($shop->source);
 	$shop->deploy;
-	return (@interrupted, refetched => ['documents']);
+	return (@interrupted, refetched => \@toasted);
 }
 
 # Although the user vouches that nobody writes meanwhile, one row of each of these tables is updated.
@@ -278,7 +278,7 @@ sub upgrade_beside_writes
 		upgrade_source($shop->relay, $shop->source, 'source_' . ++$serial,
 			by => $upgrade, configuration => $ShopRelay::SOURCE_SETTINGS, administrator => 'admin');
 	});
-	return (compared => [ @TABLES, keys %detached ], resent => \@tables);
+	return (compared => [ @TABLES, keys %detached ], resent => \@tables, warned => list_lasting('skipped', @tables));
 }
 
 sub upgrade       { return upgrade_beside_writes(qw(refunds returns)); }
@@ -317,7 +317,7 @@ sub list_wrong_changes
 	return join "\n", map { "$_: " . $json->encode([ $found->{$_}, $expected->{$_} ]) } splice @wrong, 0, 3;
 }
 
-# A record from before ADD COLUMN lacks the column. Only the topic of orders may lack a value, whose record has expired.
+# A record from before ADD COLUMN lacks the column.
 sub list_wrong_rows
 {
 	my ($table) = @_;
@@ -327,10 +327,9 @@ sub list_wrong_rows
 	return map { "$table $_" } grep {
 		my ($ours, $theirs) = ($sent->{$_}, $present->{$_});
 
-		!$theirs ? $table ne 'visits' || !$is_detached{$_} : grep {
-			($ours->{$_} // 'null') ne ($theirs->{$_} // 'null')
-			  && !($table eq 'orders' && ($ours->{$_} // '') eq $PLACEHOLDER)
-		} keys %$theirs;
+		!$theirs
+		  ? $table ne 'visits' || !$is_detached{$_}
+		  : grep { ($ours->{$_} // 'null') ne ($theirs->{$_} // 'null') } keys %$theirs;
 	} sort keys %$sent;
 }
 
@@ -387,14 +386,6 @@ sub check_costs
 	  format_counts($reads);
 	delete @$_{ @{ $allowed->{resent} } } foreach @$counts{qw(further revived)}, $reads;
 	delete $reads->{customers};
-
-	# Such a repair finds the topic equal to its table, if the keys of the detached partitions have expired. Otherwise
-	# nothing tells these keys from those of lost deletes.
-	if (grep { $_ eq 'visits' } @{ $allowed->{resent} })
-	{
-		if (grep { $is_detached{$_} } keys %{ $consumer->get_rows('visits') }) { $is_true{'visits skipped'} = 1; }
-		else { delete $is_true{'visits partition_removed'}; }
-	}
 	is(list_wrong_changes($counts->{changes}, take_journal($shop->source)), '', "$name: each change comes once");
 	is(join(', ', map { list_wrong_rows($_) } @TABLES), '', "$name: each key of a topic has its table's row");
 	is(list_excess($counts->{further}, limit_records($allowed, $counts)), '', "$name: no needless record is sent");
@@ -423,8 +414,8 @@ sub run_events
 	stop_writers($shop->source);
 	$is_true{$_} = 1 foreach @{ $allowed{warned} };
 
-	# A repair that sends all rows also settles the warning of an earlier rewrite.
-	delete @is_true{ map { ("$_ rewritten", "$_ skipped") } @{ $allowed{resent} } };
+	# A repair that sends all rows also settles the warnings about the values of expired rows.
+	delete @is_true{ map { ("$_ rewritten", "$_ column_added") } @{ $allowed{resent} } };
 	check_costs(join('+', @names) || 'the end', \%allowed);
 	$consumer->expire('year.') if @{ $allowed{resent} };
 	return;
