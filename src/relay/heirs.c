@@ -3,7 +3,7 @@
  *	  Gives receiver/heirs.sql access to the warnings, kept masks and snapshots of a pipeline.
  *
  * An "heir" is a pipeline that continues the one of the same name on a lost relay ("A lost relay" in README).  With
- * these functions it gets that pipeline's warnings, masks and unfinished snapshots.
+ * these functions it gets that pipeline's warnings, masks, detached partitions and unfinished snapshots.
  */
 #include "postgres.h"
 
@@ -19,6 +19,7 @@
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
 #include "sql/api/arguments.h"
+#include "sql/auto_join/matching.h"
 #include "sql/masks/kept_hidden.h"
 #include "sql/masks/masked.h"
 #include "sql/tables/sent.h"
@@ -26,6 +27,7 @@
 
 PG_FUNCTION_INFO_V1(tk_relay_warn);
 PG_FUNCTION_INFO_V1(tk_relay_keep_masks);
+PG_FUNCTION_INFO_V1(tk_relay_add_detached);
 PG_FUNCTION_INFO_V1(tk_relay_set_snapshot);
 
 /* The first argument of each function is a pipeline, and the second one a table. */
@@ -96,6 +98,18 @@ tk_relay_keep_masks(PG_FUNCTION_ARGS)
 
 	tk_add_masks(d, relid, masks, tk_no_options());
 	tk_mark_kept_masks(d, relid, tk_list_option_names(masks), tk_publishes_table(d, relid));
+	tk_end_section(&saved);
+	PG_RETURN_VOID();
+}
+
+/* SQL: kafka.relay_add_detached(pipeline_id integer, copy regclass) returns void */
+Datum
+tk_relay_add_detached(PG_FUNCTION_ARGS)
+{
+	Privileged	saved;
+	const TkDefinition *d = begin_call(fcinfo, &saved);
+
+	tk_join_like_lost(d, PG_GETARG_OID(1));
 	tk_end_section(&saved);
 	PG_RETURN_VOID();
 }

@@ -57,6 +57,10 @@ CREATE FUNCTION kafka.relay_keep_masks(pipeline_id integer, root regclass, masks
 AS 'MODULE_PATHNAME', 'tk_relay_keep_masks' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_keep_masks(integer, regclass, jsonb) IS 'internal: marks masks as kept ones';
 
+CREATE FUNCTION kafka.relay_add_detached(pipeline_id integer, copy regclass) RETURNS void
+AS 'MODULE_PATHNAME', 'tk_relay_add_detached' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.relay_add_detached(integer, regclass) IS 'internal: lets a detached partition join';
+
 CREATE FUNCTION kafka.relay_set_snapshot(pipeline_id integer, leaf regclass, is_owed boolean) RETURNS void
 AS 'MODULE_PATHNAME', 'tk_relay_set_snapshot' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_set_snapshot(integer, regclass, boolean) IS 'internal: begins or omits a snapshot';

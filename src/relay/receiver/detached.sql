@@ -24,19 +24,20 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_date_detach(jsonb) IS 'internal: where the stream detaches a partition';
 
--- Returns whether a detached table has options that it has not got from its former root or as kept masks.  A new relay
--- would lose these options if it went back to the older notes, and might then reveal a column.
+-- Returns whether a detached table has options that it has not got from its former root or as kept masks, or lacks that
+-- root's "columns" or "where".  If a new relay went back to the older notes, it might reveal a column or leave out rows.
 CREATE FUNCTION kafka.relay_has_own_options(id integer, t kafka.relay_table) RETURNS boolean
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT EXISTS (
-		SELECT FROM kafka.pipeline_table own CROSS JOIN jsonb_each(jsonb_strip_nulls(own.options))
+		SELECT FROM kafka.pipeline_table own
+			CROSS JOIN jsonb_each('{"columns": null, "where": null}' || jsonb_strip_nulls(own.options))
 			LEFT JOIN kafka.pipeline_table root ON root.pipeline_id = id AND root."table" = (
 				SELECT pg_partition_root("table") FROM kafka.relay_table
 				WHERE source_oid = (t.description #>> '{detached, from}')::oid)
 		WHERE own.pipeline_id = id AND own."table" = t."table" AND CASE key
 			WHEN 'mask' THEN NOT coalesce(root.options -> key, '{}')
 				@> (value - ARRAY(SELECT jsonb_object_keys(own.kept_hidden)))
-			ELSE value IS DISTINCT FROM root.options -> key END)
+			ELSE value <> coalesce(root.options -> key, 'null') END)
 $$;
 COMMENT ON FUNCTION kafka.relay_has_own_options(integer, kafka.relay_table) IS
 'internal: whether the user has given options to a detached partition';
@@ -120,8 +121,9 @@ COMMENT ON FUNCTION kafka.relay_replay_attach(jsonb) IS 'internal: follows an AT
 -- Detaches the reattached copies that a partitioned table's description in the backlog no longer lists.  A description
 -- from before a partition's ATTACH doesn't count for that partition.
 --
--- The lost relay's last notes are those without "until".  If they show the detached table as sent, the records in its
--- topic are its own.  So the table gets neither a finished snapshot again, nor a new warning "replaced".
+-- No pattern adds a detached partition.  So the table joins here if the last note from after its DETACH shows it as
+-- sent.  That note is outdated if a successor has attached the copy again, and has then been lost too.  The records in
+-- the table's topic are its own, so it gets only the noted warnings and unfinished snapshots.
 CREATE FUNCTION kafka.relay_replay_detach(parent jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -131,6 +133,7 @@ DECLARE
 			AND description ? 'reattached' AND NOT parent -> 'partitions' @> to_jsonb(source_oid::bigint)
 			AND kafka.relay_has_seen(parent, description ->> 'attached_by'));
 	sent record;
+	leaf record;
 BEGIN
 	IF copies = '{}' THEN
 		RETURN;
@@ -139,15 +142,30 @@ BEGIN
 		SELECT description - '{parents, bound, attached_by, reattached}'::text[] || kafka.relay_date_detach(description)
 		FROM kafka.relay_table WHERE "table" = ANY (copies))));
 	FOR sent IN
-		SELECT pipeline_id, "table", note
-		FROM kafka.relay_table, kafka.relay_heir h, kafka.relay_list_lost(h.name, 'copy')
-		WHERE "table" = ANY (copies) AND id = source_oid AND note ?& '{detached_after, root}' AND NOT note ? 'until'
+		SELECT DISTINCT ON (pipeline_id, "table") pipeline_id, h.name, "table", note
+		FROM kafka.relay_table, kafka.relay_heir h JOIN kafka.pipeline USING (pipeline_id),
+			kafka.relay_list_lost(h.name, 'copy')
+		WHERE "table" = ANY (copies) AND id = source_oid AND note ? 'detached_after'
+		ORDER BY pipeline_id, "table", (note ->> 'until')::pg_lsn DESC
 	LOOP
-		PERFORM kafka.relay_set_snapshot(pipeline_id, "table", false) FROM kafka.snapshot
-		WHERE pipeline_id = sent.pipeline_id AND "table" = sent."table" AND finished_at IS NULL
-			AND NOT sent.note ? 'unfinished';
+		CONTINUE WHEN NOT sent.note ? 'root';
+		PERFORM kafka.relay_add_detached(sent.pipeline_id, sent."table");
+		FOR leaf IN
+			SELECT DISTINCT ON (copy) copy, note
+			FROM kafka.relay_list_roots(sent.pipeline_id) JOIN kafka.relay_table ON "table" = copy
+				JOIN kafka.relay_list_lost(sent.name, 'copy') ON id = source_oid AND note -> 'root' = sent.note -> 'oid'
+			WHERE root = sent."table" AND NOT description ? 'partitioning' AND description -> 'logged' = 'true'
+			ORDER BY copy, (note ->> 'until')::pg_lsn DESC
+		LOOP
+			PERFORM kafka.relay_set_snapshot(sent.pipeline_id, leaf.copy, leaf.note ? 'unfinished');
+			UPDATE kafka.snapshot SET cancelled = true WHERE pipeline_id = sent.pipeline_id AND "table" = leaf.copy
+				AND leaf.note ? 'cancelled' AND NOT leaf.note ? 'unfinished';
+		END LOOP;
 		DELETE FROM kafka.warning WHERE pipeline_id = sent.pipeline_id AND "table" = sent."table"
 			AND kind = 'replaced' AND (sent.note -> 'warnings' ? kind) IS NOT TRUE;
+		PERFORM kafka.relay_warn(sent.pipeline_id, sent."table", kind,
+			'it had this warning when its relay was lost', '{}')
+		FROM jsonb_array_elements_text(sent.note -> 'warnings') kind;
 	END LOOP;
 END $$;
 COMMENT ON FUNCTION kafka.relay_replay_detach(jsonb) IS 'internal: follows a DETACH in the backlog';

@@ -75,6 +75,7 @@ COMMENT ON FUNCTION kafka.relay_list_lost_masks(kafka.pipeline) IS
 -- A detached partition has had no warning for the masks of its root, and gets none now.
 --
 -- A detached partition that the lost pipeline has not sent keeps its masks too, because add_table() may send it later.
+-- If the notes still show it as attached, it gets those of its root.
 CREATE FUNCTION kafka.relay_inherit_masks(p kafka.pipeline) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET client_min_messages = warning AS $$
 DECLARE
@@ -106,6 +107,14 @@ BEGIN
 		CROSS JOIN unnest(ARRAY[h.name, c.name]) n (name)
 	WHERE is_current AND n.name IS NOT NULL
 	GROUP BY "table";
+	PERFORM kafka.relay_keep_masks(p.pipeline_id, copy,
+		jsonb_object_agg(h.name, h.mask ORDER BY kafka.relay_rank_mask(h.mask) DESC))
+	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table ON "table" = copy
+		JOIN kafka.relay_list_lost(p.name, 'copy') c ON c.id = source_oid AND c.is_current AND c.note ? 'attached'
+		JOIN kafka.relay_list_lost(p.name, 'table') r ON r.note -> 'oid' = c.note -> 'root' AND r.is_current,
+		jsonb_to_recordset(r.note -> 'hidden') h (name text, mask jsonb)
+	WHERE root IS NULL AND NOT description ? 'bound'
+	GROUP BY copy;
 END $$;
 COMMENT ON FUNCTION kafka.relay_inherit_masks(kafka.pipeline) IS 'internal: hides what the lost pipeline has hidden';
 

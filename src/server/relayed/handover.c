@@ -141,7 +141,8 @@ tk_list_held_by_lost(const char *pipeline)
 		"SELECT DISTINCT t.\"table\"::oid "
 		"FROM kafka.relay_heir h, kafka.relay_list_lost(h.name, 'copy') l, kafka.relay_table t "
 		"WHERE h.name = $1 AND kafka.relay_awaits(h) AND l.is_current AND l.id = t.source_oid "
-		"AND l.note ? 'held_back' AND NOT t.description ? 'bound' ORDER BY 1", 1, {TEXTOID}, NULL
+		"AND (l.note ? 'held_back' OR (l.note ? 'attached' AND l.note -> 'root' <> l.note -> 'oid')) "
+		"AND NOT t.description ? 'bound' ORDER BY 1", 1, {TEXTOID}, NULL
 	};
 	Datum		name = CStringGetTextDatum(pipeline);
 

@@ -49,7 +49,10 @@ extern bool tk_find_inherited_names(const char *pipeline, char **prefix, char **
 /* Does the relay wait for an heir of this name, and did the lost pipeline send the same table of the source? */
 extern bool tk_was_sent_by_lost(const char *pipeline, Oid relid);
 
-/* Returns the detached partitions that the lost pipeline of this name has kept out.  Needs a privileged section. */
+/*
+ * Returns the detached partitions that the lost pipeline of this name has kept out, or has still sent with their roots.
+ * Needs a privileged section.
+ */
 extern List *tk_list_held_by_lost(const char *pipeline);
 
 /* Is the pipeline an heir?  That stays true after the adoption, as it keeps the lost one's transactional ids. */

@@ -119,6 +119,22 @@ tk_join_if_wanted(const TkDefinition *d, Oid relid)
 }
 
 void
+tk_join_like_lost(const TkDefinition *d, Oid relid)
+{
+	TkVacated	nothing = {.options = tk_no_options()};
+	TkJoin		join = {.relid = relid,.copy = true};
+	const ErrorData *refusal;
+
+	if (d->publication != NULL || is_member(d, relid))
+		return;
+	tk_withdraw_warnings(d, relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
+	join.options = tk_gather_own_options(d, relid, &nothing);
+	refusal = tk_try_join(d, &join);
+	if (refusal != NULL)
+		tk_warn_of_refusal(d, relid, "was sent by the lost pipeline", refusal);
+}
+
+void
 tk_apply_table_rule(const TkDefinition *d, Oid relid)
 {
 	const TkTableEntry *entry = tk_load_table_entry(d, relid);
@@ -310,7 +326,7 @@ let_leave(const TkDefinition *before, const TkDefinition *d, Oid relid)
 	tk_leave(d, relid);
 }
 
-/* A new relay knows only from the lost one's notes that a table was detached from one whose rows were hidden. */
+/* A new relay knows only from the lost one's notes that a table is a detached partition. */
 static void
 hold_back_like_lost(const TkDefinition *d)
 {

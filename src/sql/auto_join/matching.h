@@ -30,6 +30,9 @@ extern void tk_apply_first_rules(const TkDefinition *d, bool is_restored);
 /* Lets a table join the pipeline's own publications if the patterns want it.  Returns whether it has joined. */
 extern bool tk_join_if_wanted(const TkDefinition *d, Oid relid);
 
+/* Lets a detached partition join with the options that it has kept, because a lost relay's pipeline has sent it. */
+extern void tk_join_like_lost(const TkDefinition *d, Oid relid);
+
 /* Must the table wait for add_table(), although the patterns want it?  Then sets the warning's reason and hint. */
 extern bool tk_is_held_back(const TkDefinition *d, Oid relid, TkWarning *warning);
 

@@ -9,8 +9,13 @@ use TransactionalKafka;
 
 my $source = new_source('source');
 my $relay  = new_relay('relay');
-my @roots  = qw(brief dropped dropped_busy outbox passed stored unreported widened);
+my @roots  = qw(brief dropped dropped_busy filtered outbox passed stored unreported widened);
 my %masked = (mask => { payload => 'omit' });
+my %tables = (
+	outbox   => { route        => 'outbox' },
+	filtered => { where        => 'id <> 22' },
+	named    => { topic_config => { 'cleanup.policy' => 'delete' } },
+	map { $_ => \%masked } qw(brief passed widened));
 
 query($source, <<'SQL' =~ s/@/$_/gr) foreach @roots;
 CREATE TABLE @ (id int PRIMARY KEY, aggregatetype text DEFAULT 'lp', aggregateid text DEFAULT 'k', type text,
@@ -25,15 +30,12 @@ sub await_sent { catch_up($relay); settle($relay, 'lp'); return; }
 
 sub start_sending
 {
-	my (%options) = @_;
-
 	create_relay($relay, 'lp', $source,
 		q(include => 'public\..*', options => '{"store": "public.stored", "confirm": "kafka", "adopt": true}'));
 
 	# An automatic repair would settle the warnings before the test reads them.
-	create_pipeline($relay, 'lp', tables => ['named'], settle => 0, options => {
-		include => 'public\..*', auto_repair => 'off', topic_partitions => 1,
-		tables => { outbox => { route => 'outbox' }, brief => \%masked, passed => \%masked }, %options });
+	create_pipeline($relay, 'lp', settle => 0,
+		options => { include => 'public\..*', auto_repair => 'off', topic_partitions => 1, tables => \%tables });
 	return;
 }
 
@@ -110,10 +112,12 @@ is(query($relay, 'TABLE stored_2 ORDER BY id') =~ s/[|].*//gr, "21\n22", 'DETACH
 is(query($relay, 'SELECT count(*) FROM stored_1'), 3, "the detached table's copy is stored, as its root is");
 is(list_ids('unreported'), 'r10 c11', 'the survey finds an unreported DETACH');
 is(list_ids('brief'), 'r10 c31', "the root's topic gets the change of a partition that has come and gone");
-query($relay, "SELECT kafka.add_table('lp', '$_')") foreach qw(brief_3 passed_1);
+is(query($relay, q(SELECT "table" FROM kafka.pipeline_tables WHERE "table"::text ~ '_\d$')),
+	'', "no former partition joins by the pattern, not even one that no longer fits its root");
+query($relay, "SELECT kafka.add_table('lp', '$_')") foreach qw(brief_3 passed_1 widened_1);
 await_sent();
 like(join('', list_changes("lp.public.$_")), qr/\A(?!.*secret).*aggregateid/, "$_ keeps its root's mask")
-  foreach qw(brief_3 passed_1);
+  foreach qw(brief_3 passed_1 widened_1);
 is(scalar(() = consume('outbox.event.lp')), 4, 'each event of an outbox comes once');
 is(query($relay, q(SELECT "table" FROM kafka.pipeline_tables WHERE "table"::text ~ 'outbox_')),
 	'', "the outbox's former partitions stay out");
@@ -124,10 +128,13 @@ is(list_warned('skipped'), 'dropped_busy reborn widened',
 is(list_warned('partition_removed'), 'brief dropped dropped_busy passed stored unreported',
 	'a warning tells of the rows that stay in a topic');
 
-is(list_ids($_), 'c1', "the $_ table without a key gets its insert") foreach qw(matched named);
+is(list_ids('named'),   'c1', 'a table without a key gets its insert');
+is(list_ids('matched'), '',   'a compacted topic takes no such record');
+is(list_warned('rows_missing'), 'matched', 'a warning tells of that insert');
 query($source, "ALTER TABLE $_ ADD PRIMARY KEY (id); UPDATE $_ SET id = id") foreach qw(matched named);
 await_sent();
-is(list_ids($_), 'c1 u1', "the $_ table gets its updates once it has a key") foreach qw(matched named);
+is(list_ids('named'),   'c1 u1', 'the named table gets its updates once it has a key');
+is(list_ids('matched'), 'u1',    'the matched table gets its updates once it has a key');
 
 # The relay follows DETACHes before it is lost. A paused pipeline holds the slot, so the outdated notes stay.
 sub await_note
@@ -164,8 +171,7 @@ sub mask_type
 # The paused pipeline holds the slot. That must be after the first loss, whose migrations would otherwise come again.
 await_notes($source);
 create_pipeline($relay, 'lp_paused');
-query($relay, $_) foreach q(SELECT kafka.dismiss_warnings('lp')), q(CALL kafka.pause('lp_paused')),
-  q(SELECT kafka.alter_pipeline('lp', '{"resend_history": true}'));
+query($relay, $_) foreach q(SELECT kafka.dismiss_warnings('lp')), q(CALL kafka.pause('lp_paused'));
 detach(qw(passed_2 brief_2));
 await_note($_, 'copy', q(note ? 'root' AND NOT note ? 'unfinished')) foreach qw(passed_2 brief_2);
 mask_type('brief_2');
@@ -175,13 +181,14 @@ wait_until { list_ids('born') eq 'c1 c2' } 'a change after the notes';
 # Kafka lacks what follows.
 query($relay, q(CALL kafka.pause('lp')));
 query($source, "INSERT INTO $_") foreach 'stored VALUES (31)', 'passed VALUES (31), (42)', 'outbox VALUES (22)';
-detach(qw(stored_3 passed_3 outbox_2 widened_3));
+detach(qw(stored_3 passed_3 outbox_2 widened_3 filtered_2));
 mask_type('widened_3');
-query($source, "INSERT INTO $_") foreach 'passed_3 VALUES (32)', 'outbox_2 VALUES (23)', 'widened_3 VALUES (31)';
+query($source, "INSERT INTO $_")
+  foreach 'passed_3 VALUES (32)', 'outbox_2 VALUES (23)', 'widened_3 VALUES (31)', 'filtered_2 VALUES (22)';
 lose_relay($relay, $source);
 
 $relay = new_relay('last_successor');
-start_sending(resend_history => \1);
+start_sending();
 query($relay, q(SELECT kafka.forget_lost_pipeline('lp_paused')));
 await_sent();
 is(list_ids('stored'), 'r10 c11 c21 c41 c31', "a stored root's topic gets the unsent change of a detached partition");
@@ -193,6 +200,13 @@ is(list_ids('stored_3'), 'r31', "a detached table's unfinished snapshot is sent"
 like(join('', list_changes('lp.public.passed_3')), qr/\A(?!.*secret).*aggregateid/, "passed_3 keeps its root's mask");
 like(join('', list_changes('lp.public.widened_3')), qr/\A(?!.*aggregatetype).*aggregateid/,
 	'a detached table keeps a mask of its own');
-is(list_warned('skipped'), 'widened', 'the root of such a table gets "skipped", unless Kafka has passed the DETACH');
+like(list_ids('filtered_2'), qr/22/, "a table that was added without its root's filter stays without it");
+is(list_warned('skipped'), 'filtered widened',
+	'the root of such a table gets "skipped", unless Kafka has passed the DETACH');
+
+query($source, 'INSERT INTO passed_2 VALUES (22); INSERT INTO outbox_2 VALUES (24)');
+await_sent();
+is(list_ids('passed_2'), 'r21 c22', 'the successor goes on sending a partition that was added after its DETACH');
+is(query($relay, q(SELECT topic FROM kafka.written_topic WHERE topic ~ 'outbox_')), '', 'it sends no other partition');
 
 done_testing();
