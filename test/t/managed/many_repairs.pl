@@ -16,7 +16,7 @@ local $ENV{BROKER} = is_check_all() ? start_broker('many')->address : $ENV{BROKE
 my $source  = new_source('source', "client_min_messages = error\n");
 my $relay   = new_relay('relay', "client_min_messages = error\nmax_worker_processes = 20\n");
 my $tenants = is_check_all() ? 1000 : 4;
-my %options = (follow => 'name', auto_repair => 'all', topic_partitions => 1);
+my %options = (topic_partitions => 1);
 
 # Runs the statements for each tenant, with its number for @.
 sub for_tenants
@@ -83,7 +83,9 @@ ALTER TABLE direct.t3 ALTER id TYPE int USING id + 100;
 ALTER TABLE direct.large ALTER id TYPE int USING id + 100;
 SELECT kafka.alter_pipeline('many_direct', '{"auto_repair": "all"}');
 SQL
-warnings_become($relay, '', 'a group with stale keys, a new key and a large table is repaired');
+warnings_become($relay, qr/\Adirect.t2 key_changed: .*\z/, 'a group with stale keys and a large table is repaired');
+query($relay, q(CALL kafka.repair('many_direct', 'direct.t2', delete_stale => true)));
+warnings_become($relay, '', 'the keys of an old form are deleted only on request');
 is_mirrored($relay, "many_direct.direct.$_", "TABLE direct.$_", "the topic of $_ equals its table")
   foreach qw(t1 t2 t3 large);
 

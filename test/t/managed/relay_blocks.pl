@@ -72,7 +72,7 @@ FROM generate_series(-19, $rows) n;
 DELETE FROM $table WHERE n <= 0;
 SQL
 }
-query($source, 'ALTER TABLE unchanged REPLICA IDENTITY FULL');
+query($source, 'ALTER TABLE unchanged REPLICA IDENTITY FULL; ALTER TABLE unpublished REPLICA IDENTITY NOTHING');
 query($source, 'VACUUM ANALYZE ' . join ', ', @tables);
 create_relay($relay, 'bl', $source, q(options => '{"store": false}'));
 create_pipeline($relay, 'bl', tables => [ grep { !/inserts|unpublished/ } @tables ],

@@ -10,12 +10,15 @@ use TransactionalKafka;
 my $source = new_source('source', "client_min_messages = error\n");
 my $relay  = new_relay('relay', "client_min_messages = error\nmax_worker_processes = 20\n");
 
+# Compaction would excuse every placeholder.
+my %placeholders = (toast => 'placeholder', compact_topics => \0);
+
 # Each schema has a pipeline with these options. A table whose name begins with "lost" gets a write that no record has.
 my %options = (
-	unsent  => { snapshot => 'none' },
+	unsent  => { %placeholders, snapshot => 'none' },
 	fetched => { snapshot => 'none', toast => 'placeholder' },
 	cut   => { snapshot => 'none', cut_large_values => \1, topic_config => { 'max.message.bytes' => 20_000 } },
-	whole => { resend_history => \0 });
+	whole => { %placeholders, resend_history => \0 });
 my %tables = (
 	unsent  => [qw(doc vacuumed rewritten rekeyed lost_update lost_delete lost_reinsert)],
 	fetched => ['doc'],
@@ -80,6 +83,9 @@ INSERT INTO cut.doc VALUES (4, 0, (SELECT string_agg(md5(g::text), '') FROM gene
 TRUNCATE whole.staged, whole.lost_staged; ALTER TABLE whole.log DETACH PARTITION whole.detached
 SQL
 catch_up($relay);
+query($relay, $_) foreach q(CALL kafka.pause('ex_whole')), q(SELECT kafka.add_table('ex_whole', 'whole.detached')),
+  q(SELECT kafka.cancel_snapshot('ex_whole', 'whole.detached')), q(CALL kafka.resume('ex_whole'));
+catch_up($relay);
 query($relay, q(SELECT kafka.alter_pipeline('ex_fetched', '{"toast": "fetch"}')));
 query($relay, "SELECT kafka.dismiss_warnings('ex_$_')") foreach keys %options;
 is(join(' ', map { value($_)->{after}{doc} } consume('ex_unsent.unsent.doc')), '__debezium_unavailable_value',
@@ -131,7 +137,7 @@ is(list_warnings('^unsent.doc'),      '', '"snapshot": "none" excuses old rows a
 is(list_warnings('expired$'),       '', 'retention excuses old rows and placeholders');
 is(list_warnings('appended|kept'),  '', 'updates and deletes that are not sent are excused');
 is(list_warnings('[.]staged'),      '', 'an ignored TRUNCATE excuses stale keys');
-is(list_warnings('detached'),       '', '"resend_history": false excuses the rows of a detached partition');
+is(list_warnings('detached'),       '', 'a cancelled snapshot excuses old rows');
 is(list_warnings('keyless'),        '', 'the user\'s word counts for a table without a key');
 is(list_warnings('^fetch'), 'fetched.doc rows_missing', 'a placeholder is not excused if its value would be fetched');
 is(list_warnings('^cut'),   'cut.doc rows_missing',   'a cut value is not excused');

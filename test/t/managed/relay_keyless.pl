@@ -69,7 +69,7 @@ query($source, "ALTER TABLE $_ REPLICA IDENTITY FULL")
   foreach qw(k_plain k_text k_json k_wide k_deferred k_parts k_part k_late twins);
 create_storing_relay($relay, 'rk', $source);
 create_pipeline($relay, 'rk',
-	options => { include => 'public.(twins|pairs|links)', topic_partitions => 1, snapshot => 'none' });
+	options => { include => 'public.(twins|couples|pairs|links)', topic_partitions => 1, snapshot => 'none' });
 
 reads_few(
 	1400,
@@ -131,6 +131,14 @@ has_copies($relay, $source, 'a copy that lacks the rows is mended', 'twins');
 is(scalar(grep { /^null u .*"n":"1\d[.0]*"\}$/ } list_changes('rk.public.twins')), 4, '... and each change is sent');
 
 # A unique index can be the replica identity, and so the key, only if its columns are NOT NULL.
+query($source, $_)
+  foreach 'CREATE TABLE couples (a int NOT NULL UNIQUE); INSERT INTO couples VALUES (1)', 'DELETE FROM couples';
+catch_up($relay);
+is(join(' ', grep { / d / } list_changes('rk.public.couples')), '{"a":1} d {"a":1} null',
+	'a new table gets such an index as its identity');
+is(query($relay, q(SELECT kind FROM kafka.warnings WHERE "table" = 'couples'::regclass)), '', 'it keeps no warning');
+
+query($relay, q(CALL kafka.alter_relay('rk', options => '{"set_replica_identity": false}')));
 foreach my $case ([ 'pairs', 'NOT NULL', ('{"a":1,"b":1}') x 2 ], [ 'links', 'NULL', 'null' ])
 {
 	my ($table, $nullness, $key, @tombstone) = @$case;

@@ -21,7 +21,7 @@ jump_to_xid($source, 0, 32768 * $_) foreach 45000, 90000;
 cmp_ok(query($source, q(SELECT age(xmin) FROM pg_class WHERE relname = 'added')), '<', 0, 'old rows seem to be young');
 
 create_relay($relay, 'old', $source, q(options => '{"store": false}'));
-create_pipeline($relay, 'old_source', options => { include => 'public[.].*', resend_history => \0 });
+create_pipeline($relay, 'old_source', options => { include => 'public[.].*', auto_repair => 'off' });
 catch_up($relay);
 
 query($source, 'ALTER TABLE added ADD token uuid DEFAULT gen_random_uuid()');

@@ -137,7 +137,7 @@ like(join(' ', list_changes('rn.public.hidden_key')), qr/^(?!.*secret).* c null 
 
 query($source, 'ALTER ROLE admin SUPERUSER');
 query($relay, qq[CALL kafka.alter_relay('rn', options => '{"event_triggers": null}', source => '$address user=admin')]);
-is(query($source, 'SELECT count(*) FROM pg_event_trigger'), '2', 'alter_relay() adds the event triggers');
+is(query($source, 'SELECT count(*) FROM pg_event_trigger'), '3', 'alter_relay() adds the event triggers');
 query($relay, "CALL kafka.alter_relay('rn', $options)");
 is(query($source, 'SELECT count(*) FROM pg_event_trigger'), '0', '... and drops them');
 query($relay, q(CALL kafka.alter_relay('rn', NULL, '.*')));
