@@ -83,8 +83,12 @@ ALTER TABLE direct.t3 ALTER id TYPE int USING id + 100;
 ALTER TABLE direct.large ALTER id TYPE int USING id + 100;
 SELECT kafka.alter_pipeline('many_direct', '{"auto_repair": "all"}');
 SQL
-warnings_become($relay, qr/\Adirect.t2 key_changed: .*\z/, 'a group with stale keys and a large table is repaired');
-query($relay, q(CALL kafka.repair('many_direct', 'direct.t2', delete_stale => true)));
+my @rekeyed = map { "direct.$_" } qw(large t2 t3);
+my $kept    = join "\n", map { "$_ key_changed: stale keys stay.*" } @rekeyed;
+warnings_become($relay, qr/\A$kept\z/, 'a group with stale keys, new keys and a large table is repaired');
+is(query($relay, "SELECT missing + different FROM kafka.verifications WHERE \"table\" = '$_'::regclass"),
+	0, "the topic of $_ has the rows with their new keys") foreach @rekeyed;
+query($relay, "CALL kafka.repair('many_direct', '$_', delete_stale => true)") foreach @rekeyed;
 warnings_become($relay, '', 'the keys of an old form are deleted only on request');
 is_mirrored($relay, "many_direct.direct.$_", "TABLE direct.$_", "the topic of $_ equals its table")
   foreach qw(t1 t2 t3 large);

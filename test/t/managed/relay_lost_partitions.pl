@@ -189,7 +189,9 @@ lose_relay($relay, $source);
 
 $relay = new_relay('last_successor');
 start_sending();
-query($relay, q(SELECT kafka.forget_lost_pipeline('lp_paused')));
+is(query($relay, 'SELECT kafka.relay_list_differences(p) FROM kafka.pipeline p'),
+	'had the option "where" for table public.filtered_2', "the user decides on a table that has lost its root's filter");
+query($relay, "SELECT kafka.forget_lost_pipeline('$_')") foreach qw(lp lp_paused);
 await_sent();
 is(list_ids('stored'), 'r10 c11 c21 c41 c31', "a stored root's topic gets the unsent change of a detached partition");
 is(list_ids('passed'), 'r10 c11 c21 c41 c31 c42', 'so does the topic of a root that is not stored');
