@@ -229,7 +229,8 @@ subtest 'the hints work as they stand' => sub {
 	settle($node, 'withheld');
 	like(repair($node, 'withheld', 'h', delete_stale => 1), qr/^equal: 1 matching/, '... is repaired then');
 	query($node, 'ALTER TABLE h DROP CONSTRAINT h_pkey');
-	like(query($node, "$hint 'key_changed'"), qr/^Give the table a key again. Then CALL/, 'a table without a key');
+	like(query($node, "$hint 'key_changed'"), qr/^Give the table a key again before it gets a row, .*\. Then CALL/,
+		'a table without a key');
 	query($node, 'ALTER TABLE h ADD PRIMARY KEY (id) DEFERRABLE');
 	like(query($node, "$hint 'key_not_logged'"), qr/^Use ALTER TABLE public.h REPLICA IDENTITY FULL/, 'a key that is no identity');
 };

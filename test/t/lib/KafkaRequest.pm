@@ -218,10 +218,11 @@ sub topic_setting
 }
 
 # Sends a single record in a transaction, with the first sequence number of its epoch unless another one is given.
+# The value is also the key, which a compacted topic needs.
 sub send_record
 {
 	my ($broker, $id, $producer_id, $epoch, $topic, $partition, $value, $sequence) = @_;
-	my $record = pack('c', 0) . varint(0) . varint(0) . varint(-1) . varint(length $value) . $value . varint(0);
+	my $record = pack('c', 0) . varint(0) . varint(0) . (varint(length $value) . $value) x 2 . varint(0);
 	my $now = time * 1000;
 	my $records = varint(length $record) . $record;
 
