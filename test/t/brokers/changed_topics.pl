@@ -32,7 +32,7 @@ INSERT INTO whole TABLE toasted;
 INSERT INTO narrow VALUES (1, 0, 'short');
 SQL
 create_pipeline($node, 'ct', tables => \@tables, options => {
-	topic_partitions => 2,
+	topic_partitions => 2, compact_topics => \0,
 	tables => { appended => { operations => ['insert'] }, keyless => { ignore_warnings => ['no_key'] } } });
 
 sub add_partitions
@@ -109,8 +109,8 @@ like(query($node, q(SELECT reason FROM kafka.warnings WHERE kind = 'redefined'))
 query($node, 'DELETE FROM grown WHERE id <= 20');
 all_sent($node, 'ct');
 ok((grep { $_->{partition} >= 2 } consume('ct.public.grown')), 'the next checkpoint uses the new partitions');
-is(verify($node, 'ct', 'toasted'), 'equal: 1 matching', 'the record with the TOASTed value is still there');
-is(shown(), 'grown redefined, toasted value_missing', '... but that settles nothing, since compaction will remove it');
+is(verify($node, 'ct', 'toasted'), 'different: 1 different', 'the earlier record with the TOASTed value does not count');
+is(shown(), 'grown redefined, toasted value_missing', '... and settles nothing, since compaction will remove it');
 my $repair = q(CALL kafka.repair('ct', 'grown', delete_stale => true));
 query($node, $repair);
 follow_hints('toasted');

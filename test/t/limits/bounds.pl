@@ -273,15 +273,15 @@ foreach my $kind ([ 'large', "$rows rows" ], [ 'nested', '50 subtransactions of 
 	my $value =
 	  "(SELECT string_agg(decode(md5(i::text), 'hex'), '') FROM generate_series(1, ($size + 15) / 16) i)";
 
-	create_server($node, name => 'large', broker => $direct);
+	create_server($node, name => 'large', broker => $direct, options => { 'message.max.bytes' => 1_000_000 });
 	query($node, 'CREATE TABLE value (id int PRIMARY KEY, v bytea)');
 	create_pipeline($node, 'value',
 		server  => 'large',
 		tables  => ['value'],
 		options => {
 			envelope     => 'plain', topic_partitions => 1,
-			# Kafka's own default; the tests' broker has a lower one
-			topic_config => { 'segment.bytes' => '1073741824' }
+			# Kafka's own defaults; the tests' broker has smaller segments
+			topic_config => { 'segment.bytes' => '1073741824', 'max.message.bytes' => 1_048_588 }
 		});
 	begun('value');
 	query($node, $_) foreach q{INSERT INTO value VALUES (1, 'small')}, awaiting_all('value'), "INSERT INTO value VALUES (2, $value)",
@@ -290,7 +290,7 @@ foreach my $kind ([ 'large', "$rows rows" ], [ 'nested', '50 subtransactions of 
 	# each of the limits that the value must pass, one after the other
 	is_stopped($node, 'value', 'failed',
 		qr/topic "value\.public\.value": a record of table "public\.value" \(key \{"id":2\}\) of \d+ bytes is larger than message\.max\.bytes/);
-	query($node, q{ALTER SERVER large OPTIONS (ADD "message.max.bytes" '100000000')});
+	query($node, q{ALTER SERVER large OPTIONS (SET "message.max.bytes" '100000000')});
 	query($node, q{ALTER SERVER large OPTIONS (ADD "queue.buffering.max.kbytes" '1024')});
 	$node->psql('postgres', q{CALL kafka.resume('value')});
 	is_stopped($node, 'value', 'failed',

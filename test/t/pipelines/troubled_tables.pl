@@ -11,7 +11,8 @@ my $node = new_node('main');
 create_server($node);
 query($node, 'CREATE ROLE creator; GRANT CREATE ON DATABASE postgres TO creator');
 query($node, 'CREATE TABLE order_items (id int PRIMARY KEY); CREATE PUBLICATION everything FOR ALL TABLES');
-create_pipeline($node, 'every', publication => 'everything', options => { transaction_metadata => 'true' });
+create_pipeline($node, 'every', publication => 'everything',
+	options => { transaction_metadata => 'true', generated_columns => 'false' });
 
 # Checks that kafka.skip() skips what its NOTICE says, and that the pipeline runs again.
 sub skips
