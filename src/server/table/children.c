@@ -19,13 +19,14 @@
 #include "server/table/children.h"
 #include "server/table/relatives.h"
 
-/* The TkTableEntry of each table that kafka.check() assumes the pipeline to have */
-static const List *assumed_tables = NIL;
+/* The TkTableEntry of each table that kafka.check() assumes the pipeline to have, sorted for tk_find_table_entry() */
+static List *assumed_tables = NIL;
 
 void
 tk_assume_tables(const List *entries)
 {
-	assumed_tables = entries;
+	assumed_tables = list_copy(entries);
+	list_sort(assumed_tables, tk_compare_entries);
 }
 
 static bool

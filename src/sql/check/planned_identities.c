@@ -9,22 +9,22 @@
 #include "catalog/pg_class.h"
 #include "utils/lsyscache.h"
 
-#include "server/oids.h"
 #include "server/relayed/relay_copies.h"
 #include "server/subtransaction.h"
 #include "server/table/identity.h"
-#include "server/table/leaves.h"
 #include "server/table/relatives.h"
 #include "sql/auto_join/identity_choice.h"
 #include "sql/check/planned_identities.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
+#include "sql/tables/sent.h"
 
 typedef struct Planning
 {
 	TkCheckReport *report;
 	TkIdentityCase given;
-	List	   *leaves;			/* those that lack an identity */
+	const TkTableEntry *entry;
+	List	   *leaves;			/* those below the table that lack an identity, also unlogged ones */
 } Planning;
 
 static bool
@@ -64,12 +64,17 @@ static bool
 plan_leaves(void *arg)
 {
 	Planning   *plan = (Planning *) arg;
+	const TkSentTable *table;
 	Privileged	saved;
 	ListCell   *lc;
 
 	tk_begin_privileged(&saved);
+	table = tk_make_sent_table(plan->given.d, plan->given.relid, plan->entry);
 	foreach(lc, plan->leaves)
-		plan_leaf(plan, lfirst_oid(lc));
+	{
+		if (tk_sends_rows_of(table, lfirst_oid(lc)))
+			plan_leaf(plan, lfirst_oid(lc));
+	}
 	tk_end_privileged(&saved);
 	return true;
 }
@@ -79,11 +84,12 @@ void
 tk_plan_identities(TkCheckReport *report, const TkDefinition *d, const TkTableEntry *entry, bool named)
 {
 	Planning	plan = {
-		.report = report,.given = {.d = d,.relid = entry->relid,.options = entry->options,.named = named}
+		.report = report,.given = {.d = d,.relid = entry->relid,.options = entry->options,.named = named},
+		.entry = entry
 	};
 	ListCell   *lc;
 
-	foreach(lc, tk_make_oid_set(tk_sent_leaves_of(d, entry->relid)))
+	foreach(lc, tk_tables_below(list_make1_oid(entry->relid)))
 	{
 		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_RELATION &&
 			OidIsValid(tk_without_replica_identity(lfirst_oid(lc))))
