@@ -25,7 +25,7 @@ $$;
 COMMENT ON FUNCTION kafka.relay_date_detach(jsonb) IS 'internal: where the stream detaches a partition';
 
 -- Returns whether a detached table has options that it has not got from its former root or as kept masks, or lacks that
--- root's "columns" or "where".  If a new relay went back to the older notes, it might reveal a column or leave out rows.
+-- root's "columns" or "where".  With the older notes a new relay might reveal a column, or leave out rows.
 CREATE FUNCTION kafka.relay_has_own_options(id integer, t kafka.relay_table) RETURNS boolean
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT EXISTS (
