@@ -40,7 +40,7 @@ tk_describe_keyless_rows(const TkSentTable *table)
 	if (table->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER)
 		return "Each such row becomes a dead letter.";
 	if (tk_chooses_cleanup(table->options, table->entry))
-		return "Such rows are left out if a pipeline has compacted the topic, and otherwise stop the pipeline.";
+		return "Such rows are left out if a pipeline has compacted the topic. Otherwise the first one stops the pipeline.";
 	return "The first such row stops the pipeline.";
 }
 

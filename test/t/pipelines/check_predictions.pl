@@ -25,6 +25,9 @@ push @short, 130555631;
 
 # This seed has a key_field with the name of a column that only the key of a later partition has.
 push @short, 189529980;
+
+# This seed has a table without a key, whose topic somebody else has compacted.
+push @short, 319;
 my $first = $ENV{TK_FIRST_SEED} // (seed() % 1_000_000) * 200;
 my @seeds = uniq(@short, $first .. $first + by_tier(0, 200) - 1);
 my $chosen = $ENV{TK_SEEDS} || defined $ENV{TK_SEED};
