@@ -108,6 +108,7 @@ SQL
 }
 
 # Returns the logged tables as { name, topic, key, has_key, kinds }. Whether one has a key, PostgreSQL's catalog says.
+# The kinds leave out the warning about a renamed table's old topic.
 sub list_tables
 {
 	my ($app) = @_;
@@ -117,7 +118,8 @@ SELECT json_build_object('name', relname, 'topic', topic, 'key', key,
 	'has_key', EXISTS (SELECT FROM pg_index
 		WHERE indrelid = c.oid AND indisunique AND indpred IS NULL AND indexprs IS NULL
 		AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attnum = ANY (indkey) AND NOT attnotnull)),
-	'kinds', (SELECT coalesce(string_agg(kind, ' ' ORDER BY kind), '') FROM kafka.warnings w WHERE w."table" = c.oid))
+	'kinds', (SELECT coalesce(string_agg(kind, ' ' ORDER BY kind), '') FROM kafka.warnings w WHERE w."table" = c.oid
+		AND kind NOT IN (SELECT kind FROM kafka.warning WHERE "table" = c.oid AND kind = 'table_gone' AND topic <> t.topic)))
 FROM pg_class c LEFT JOIN kafka.pipeline_tables t ON t."table" = c.oid
 WHERE relnamespace = 'public'::regnamespace AND relkind = 'r' AND relpersistence = 'p' ORDER BY relname
 SQL
@@ -301,6 +303,8 @@ sub check_work
 	  foreach @{ $app->{deleted} };
 	ok(logged($node, qr/set_replica_identity: ALTER TABLE public\.\Q$_\E/), "the pipeline has set: $_")
 	  foreach @{ $app->{identities} };
+	is(ask($app, qq(SELECT kind FROM kafka.warnings WHERE "table" = '$_'::regclass)), 'table_gone', "the old topic of $_ has a warning")
+	  foreach @{ $app->{renamed} };
 	return;
 }
 
@@ -311,6 +315,7 @@ sub check_work
 #   repaired       tables of which auto_repair must have sent rows
 #   deleted        tables of which it must have deleted keys
 #   identities     settings that set_replica_identity must have made
+#   renamed        tables that have left a topic behind
 #   unlogged       tables that become unlogged
 sub test_application
 {

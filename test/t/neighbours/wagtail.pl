@@ -17,4 +17,5 @@ test_application(
 		[ '.*grouppagepermission\.permission_type' => q('add') ]
 	],
 	compare_at => [ 'wagtailcore.0060_fix_workflow_unique_constraint', 'the end' ],
+	renamed    => [qw(wagtailcore_revision)],
 	repaired   => [qw(wagtailcore_pagelogentry)]);
