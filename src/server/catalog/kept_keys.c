@@ -239,13 +239,20 @@ give_tags(const List *rows, Oid table)
 	}
 }
 
+/*
+ * After a restart the worker may send a dropped table's last changes when its successor has the tag already.  That is
+ * no swap back, so the tag stays where it is.
+ */
 void
 tk_store_written_tag(const TkDefinition *d, const char *topic, const char *tag, Oid table)
 {
 	List	   *rows = find_rows("written_tag", SHARE(d, topic, tag));
 	int			causes = judge_former_writers(rows, table);
 
-	give_tags(rows, table);
+	if (causes != 0 && !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table)))
+		causes = TK_LOSS_DROPPED;
+	else
+		give_tags(rows, table);
 	if (causes != 0)
 		store_event(SHARE(d, topic, tag), causes, table, GetXLogInsertRecPtr());
 	else if (rows == NIL)

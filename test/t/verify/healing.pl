@@ -52,6 +52,16 @@ is(migrate('DROP TABLE parts_1'), '', 'DDL that causes no repair announces none'
 becomes($node, 'SELECT warnings FROM kafka.metrics', 1, 'its warning raises the alert');
 query($node, q(SELECT kafka.dismiss_warnings('heal')));
 
+subtest 'a swap while the worker is down' => sub {
+	query($node, q(CREATE TABLE swapped (id int PRIMARY KEY); SELECT kafka.add_table('heal', 'swapped')));
+	settle($node, 'heal');
+	query($node, $_) foreach q(CALL kafka.pause('heal')), 'INSERT INTO swapped VALUES (1), (2)',
+	  'BEGIN; DROP TABLE swapped; CREATE TABLE swapped (id int PRIMARY KEY); INSERT INTO swapped VALUES (2); COMMIT',
+	  q(CALL kafka.resume('heal'));
+	warnings_become($node, '', "the dropped table's last changes protect no key");
+	is_mirrored($node, 'heal.public.swapped', 'TABLE swapped', 'the topic has the new table');
+};
+
 subtest 'a slow repair' => sub {
 	set_rate('8kB');
 	my $notice = migrate('BEGIN; ALTER TABLE wide ADD a int DEFAULT 1; TRUNCATE parts; ALTER TABLE parts ADD a int; '
