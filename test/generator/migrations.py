@@ -275,8 +275,8 @@ def rename_table(author):
         return
     name = "renamed" if scenario["name"] == "t" else "t"
     is_stranger = name == "t" and scenario["layout"] != "one table"
-    alter(author, f"RENAME TO {name}", name=name, warns=["renamed"] + ["replaced"] * (name == "t"), **AWAY,
-          losses=scenario["losses"] | ({"replaced"} if is_stranger else set()))
+    alter(author, f"RENAME TO {name}", name=name, warns=["renamed", "table_gone"] + ["replaced"] * (name == "t"),
+          **AWAY, losses=scenario["losses"] | ({"replaced"} if is_stranger else set()))
 
 
 def swap(author):

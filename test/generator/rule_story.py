@@ -314,6 +314,8 @@ def detach(writer, table):
     writer.model.detach(part)
     if table.is_partitioned and not part.is_listed:
         writer.join(part)
+    if table.is_partitioned and writer.round.membership == "patterns" and "partitions" not in writer.round.options:
+        writer.call("add_table", part, {})  # No pattern takes a detached partition.
     writer.release()
     writer.insert(part)
     if is_alone and writer.random.random() < 0.4:
