@@ -94,7 +94,7 @@ sub hold_writers
 my @toasted     = qw(documents orders);
 my @interrupted = (interrupted => \@toasted);
 
-# A warning stays where consumers may still have expired rows, with their old values or after a lost delete.
+# A warning stays where consumers may still have expired rows, with their old values.
 sub list_lasting { my ($kind, @tables) = @_; return [ map { "$_ $kind" } grep { $has_retention{$_} } @tables ]; }
 
 sub vacuum_full { migrate(map { "VACUUM FULL $_" } @TABLES, 'outbox'); return; }
@@ -278,7 +278,7 @@ sub upgrade_beside_writes
 		upgrade_source($shop->relay, $shop->source, 'source_' . ++$serial,
 			by => $upgrade, configuration => $ShopRelay::SOURCE_SETTINGS, administrator => 'admin');
 	});
-	return (compared => [ @TABLES, keys %detached ], resent => \@tables, warned => list_lasting('skipped', @tables));
+	return (compared => [ @TABLES, keys %detached ], resent => \@tables);
 }
 
 sub upgrade       { return upgrade_beside_writes(qw(refunds returns)); }
@@ -386,6 +386,11 @@ sub check_costs
 	  format_counts($reads);
 	delete @$_{ @{ $allowed->{resent} } } foreach @$counts{qw(further revived)}, $reads;
 	delete $reads->{customers};
+
+	# Nothing tells the keys of the detached partitions from those of lost deletes.
+	$is_true{'visits skipped'} = 1
+	  if grep({ $_ eq 'visits' } @{ $allowed->{resent} })
+	  && grep { $is_detached{$_} } keys %{ $consumer->get_rows('visits') };
 	is(list_wrong_changes($counts->{changes}, take_journal($shop->source)), '', "$name: each change comes once");
 	is(join(', ', map { list_wrong_rows($_) } @TABLES), '', "$name: each key of a topic has its table's row");
 	is(list_excess($counts->{further}, limit_records($allowed, $counts)), '', "$name: no needless record is sent");
