@@ -26,7 +26,7 @@ my $programs = abs_path(dirname(__FILE__)) . '/../../programs/applications';
 my %options = (include => 'public\..*');
 
 # No repair ends these, and they don't say that a topic differs from a sent table with a key.
-my $lasting_kinds = q('no_key', 'table_gone', 'unlogged');
+my $lasting_kinds = q('no_key', 'not_sent', 'table_gone', 'unlogged');
 
 sub ask { my ($app, $sql) = @_; return query($app->{node}, $sql, database => $app->{database}); }
 sub ask_list { my ($app, $sql) = @_; return split /\n/, ask($app, $sql); }
@@ -58,7 +58,7 @@ sub prepare_relay
 	query($relay, "CALL kafka.create_relay('app', " . quote(address_of($app->{node}, $app->{database}))
 		  . ', include => ' . quote($options{include}) . ", exclude => $exclude" . store_argument() . ')');
 	create_pipeline($relay, "$app->{name}_relayed", options => \%options);
-	return { node => $relay, database => 'postgres', name => "$app->{name}_relayed", swapped => $app->{swapped},
+	return { node => $relay, database => 'postgres', name => "$app->{name}_relayed", rekeyed => $app->{rekeyed},
 		source => $app };
 }
 
@@ -75,20 +75,6 @@ sub announce_identities
 	{
 		ask($app, qq(ALTER TABLE "$table" RESET (fillfactor)));
 		$app->{announced_late}{$table} = 1 if ask($app, qq(SELECT 1 FROM "$table" LIMIT 1));
-	}
-	return;
-}
-
-# A table counts as swapped once its name has belonged to another table.
-sub note_swaps
-{
-	my ($app) = @_;
-
-	foreach (ask_list($app, q(SELECT relname, oid FROM pg_class WHERE relnamespace = 'public'::regnamespace)))
-	{
-		my ($table, $oid) = split /\|/;
-
-		$app->{swapped}{$table} = 1 if ($app->{oid_of}{$table} //= $oid) != $oid;
 	}
 	return;
 }
@@ -165,23 +151,23 @@ sub compare_tables
 	my %consumed = map { $_->{name} => compare_with_topic(@source, $_) } grep { $_->{topic} } @keyed;
 	my %verified = verify_tables($app);
 
-	# Without the option auto_delete, the keys that only the former table of a name had stay, with a warning.
-	my %keeps = map { $_ => 1 } grep { $app->{swapped}{$_} && $consumed{$_} eq 'stale keys' } keys %consumed;
+	# Keys of an old form stay, with a warning.
+	my %keeps = map { $_ => 1 } grep { ($consumed{$_} // '') eq 'stale keys' } @{ $app->{rekeyed} };
 	my %expected = map { $_ => $keeps{$_} ? 'stale keys' : 'equal' } keys %warned;
 
 	# Rows that were sent before the table had a key keep their warning too.
 	my %keyless = map { $_->{name} => 'rows without a key' } grep { $_->{kinds} && has_keyless_records($_) } @keyed;
 	delete @keyless{ keys %keeps };
 
-	note @tables . ' tables, ' . @keyed . ' with a key; swapped, with stale keys: ' . join ' ', sort keys %keeps;
+	note @tables . ' tables, ' . @keyed . ' with a key; with keys of an old form: ' . join ' ', sort keys %keeps;
 	cmp_ok(scalar @keyed, '>', keys %keeps, 'there are tables that must equal their topics');
-	is(join(' ', map { $_->{name} } grep { !$_->{topic} } @tables), '', 'all tables are sent');
+	is(join(' ', map { $_->{name} } grep { !$_->{topic} } @keyed), '', 'all tables with a key are sent');
 	results_are(\%consumed, \%expected, 'a consumer has the rows of each table with a key');
 	results_are(\%verified, { %expected, %keyless }, 'verify() agrees');
 	results_are(\%warned, { map { $_ => '' } grep { !$keeps{$_} && !$keyless{$_} } keys %warned },
 		'equal tables have no warning');
-	is(join(' ', grep { $warned{$_} !~ /replaced/ } sort keys %keeps), '', 'those with stale keys have one');
-	is(join(' ', map { $_->{name} } grep { !$_->{has_key} && $_->{kinds} !~ /no_key/ } @tables),
+	is(join(' ', grep { $warned{$_} !~ /replaced|key_changed/ } sort keys %keeps), '', 'those with stale keys have one');
+	is(join(' ', map { $_->{name} } grep { !$_->{has_key} && $_->{kinds} !~ /no_key|not_sent/ } @tables),
 		'', 'so have those without a key');
 	is_deeply(
 		[ ask_list($app, q(SELECT "table"::text COLLATE "C" FROM kafka.warnings WHERE kind = 'unlogged' ORDER BY 1)) ],
@@ -189,10 +175,12 @@ sub compare_tables
 	return;
 }
 
+sub list_keyed { my ($app) = @_; return grep { $_->{has_key} } list_tables($app); }
+
 sub list_keys
 {
 	my ($app) = @_;
-	return { map { $_->{name} => $_->{key} } list_tables($app) };
+	return { map { $_->{name} => $_->{key} } list_keyed($app) };
 }
 
 # Leaves out the records of snapshots and repairs, whose places depend on timing.
@@ -210,7 +198,7 @@ sub compare_changes
 	my ($app) = @_;
 	my $relay = $app->{relayed};
 	my %copied = map { $_ => 1 } slurp_file($relay->{node}->logfile) =~ /relay "app" has copied table public\.(\w+)/g;
-	my @tables = grep { !$copied{$_} && !$app->{announced_late}{$_} } map { $_->{name} } list_tables($app);
+	my @tables = grep { !$copied{$_} && !$app->{announced_late}{$_} } map { $_->{name} } list_keyed($app);
 
 	note @tables . ' tables are compared; copied again: ' . join ' ', sort keys %copied;
 	cmp_ok(scalar @tables, '>', keys %copied, 'the relay has followed most tables without copying them again');
@@ -224,8 +212,9 @@ sub compare_relay
 {
 	my ($app) = @_;
 	my $relay = $app->{relayed};
+	my $keyed = '^public\.(' . join('|', map { $_->{name} } list_keyed($app)) . ')$';
 
-	has_copies($relay->{node}, $app->{node}, 'the copies equal the tables', '^public', database => $app->{database});
+	has_copies($relay->{node}, $app->{node}, 'the copies equal the tables', $keyed, database => $app->{database});
 	await_repairs($relay);
 	is_deeply(list_keys($relay), list_keys($app), 'their records have the same keys');
 	compare_tables($relay);
@@ -244,7 +233,6 @@ sub handle_stop
 		settle($app->{node}, $app->{name}, database => $app->{database});
 		catch_up($app->{relayed}{node});
 	}
-	note_swaps($app);
 	ask($app, 'CALL filler.write_rows()');
 	if (grep { $_ eq $stop } @{ $app->{compare_at} })
 	{
@@ -315,6 +303,7 @@ sub check_work
 #   repaired       tables of which auto_repair must have sent rows
 #   deleted        tables of which it must have deleted keys
 #   identities     settings that set_replica_identity must have made
+#   rekeyed        tables that get a new key, and so keep stale keys
 #   renamed        tables that have left a topic behind
 #   unlogged       tables that become unlogged
 sub test_application
@@ -322,7 +311,7 @@ sub test_application
 	my ($name, %o) = @_;
 
 	plan skip_all => 'it needs the application: make applications' unless $ENV{TK_APPLICATIONS};
-	my $app = { %o, name => $name, database => $name, node => new_node('main'), swapped => {} };
+	my $app = { %o, name => $name, database => $name, node => new_node('main') };
 
 	prepare_database($app);
 	$app->{relayed} = prepare_relay($app);

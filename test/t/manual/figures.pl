@@ -30,7 +30,7 @@ like(
 	'another figure in the headline is noticed');
 like(
 	check_pages('doc/performance.md', 's/^(\| 5 ms \|)[^|]*/\1 0.1 /'),
-	qr/^failed: README.md, doc\/performance.md.*: a figure differs/,
+	qr/^failed: README.md: a figure differs from its table/,
 	'another figure in a table is noticed');
 like(
 	check_pages('test/bench/README.md', 's/figures: encoding/figures: ddl/'),

@@ -11,4 +11,4 @@ test_application(
 	rules      => [ [ '.*\.map_index' => '-1' ] ],
 	compare_at => [ 'up to 2.1.4', 'up to the end', 'down to 2.0.0', 'up again to the end' ],
 	repaired   => [qw(dag dag_run rendered_task_instance_fields task_reschedule)],
-	deleted    => [qw(rendered_task_instance_fields)]);
+	rekeyed    => [qw(task_instance xcom rendered_task_instance_fields)]);

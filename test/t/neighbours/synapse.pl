@@ -16,7 +16,7 @@ test_application(
 		[ 'event_json\.(json|.*_metadata)'   => q(json_build_object('depth', n)) ]
 	],
 	compare_at => [ 'schema 94', 'background updates' ],
-	repaired   => [qw(e2e_cross_signing_signatures redactions room_memberships)],
+	repaired   => [qw(redactions room_memberships)],
 	deleted    => [qw(user_directory users_in_public_rooms)],
 	unlogged   => [qw(worker_read_write_locks worker_read_write_locks_mode)],
 	identities => [ 'redactions REPLICA IDENTITY USING INDEX' ]);
