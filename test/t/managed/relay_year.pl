@@ -149,12 +149,13 @@ sub hidden_rewrite
 
 sub restart_relay { $shop->relay->restart; return @interrupted; }
 
+# The wanted keys of a checkpoint that the crash has aborted are stored once more (src/decode/wanted_rows.c).
 sub crash_relay
 {
 	crash($shop->relay);
 	await_writes($shop->source);
 	$shop->relay->start;
-	return @interrupted;
+	return (@interrupted, refetched => \@toasted);
 }
 
 sub restart_source { hold_writers(sub { $shop->source->restart }); return @interrupted; }
