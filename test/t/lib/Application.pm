@@ -289,8 +289,8 @@ sub check_work
 	  foreach @{ $app->{repaired} };
 	cmp_ok(count_repairing_deletes("$app->{name}.public.$_"), '>', 0, "auto_repair has deleted keys of $_")
 	  foreach @{ $app->{deleted} };
-	ok(logged($node, qr/set_replica_identity: ALTER TABLE public\.\Q$_\E/), "the pipeline has set: $_")
-	  foreach @{ $app->{identities} };
+	is(ask($app, "SELECT relreplident FROM pg_class WHERE oid = '$_'::regclass"), 'i', "$_ has an index as its identity")
+	  foreach @{ $app->{indexed} };
 	is(ask($app, qq(SELECT kind FROM kafka.warnings WHERE "table" = '$_'::regclass)), 'table_gone', "the old topic of $_ has a warning")
 	  foreach @{ $app->{renamed} };
 	return;
@@ -302,7 +302,7 @@ sub check_work
 #   compare_at     the stops at which topics must equal their tables
 #   repaired       tables of which auto_repair must have sent rows
 #   deleted        tables of which it must have deleted keys
-#   identities     settings that set_replica_identity must have made
+#   indexed        tables that must have got a unique index as their replica identity
 #   rekeyed        tables that get a new key, and so keep stale keys
 #   renamed        tables that have left a topic behind
 #   unlogged       tables that become unlogged

@@ -19,4 +19,4 @@ test_application(
 	repaired   => [qw(redactions room_memberships)],
 	deleted    => [qw(user_directory users_in_public_rooms)],
 	unlogged   => [qw(worker_read_write_locks worker_read_write_locks_mode)],
-	identities => [ 'redactions REPLICA IDENTITY USING INDEX' ]);
+	indexed    => [qw(redactions)]);
