@@ -46,8 +46,9 @@ class LostRelay:
                               options["login"])
         self.notes: list[Options] = found["notes"]
         self.note: Options = next((note for note in self.notes if note["is"] == "relay"), {})
+        earlier = self.note or ({"options": found["settings"]} if found["settings"] else {})
         self.old_defaults: Options = session.fetch("SELECT old_defaults FROM kafka.convert_options('relay', %s, %s)",
-                                                   wanted.options, self.note)
+                                                   wanted.options, earlier)
         options = options | self.old_defaults
 
         # The administrator's script overwrites the settings. The notes of version 1.7 lack the patterns.

@@ -194,12 +194,25 @@ tk_relay_list_source(PG_FUNCTION_ARGS)
 	return listing;
 }
 
+/* Returns the lost relay's note.  If it has left none, the source's settings tell its options. */
+static const char *
+describe_lost_relay(TkSource *source, const TkRelay *relay)
+{
+	const char *note = tk_text_at(tk_ask_source(source, relay, FIND_LOST_NOTE, TK_NO_ARGS), 0, 0);
+
+	if (note != NULL)
+		return note;
+	if (!tk_has_source_settings(tk_read_source_version(source, relay)))
+		return "{\"options\": {}}";
+	return tk_text_at(tk_ask_source(source, relay, "SELECT jsonb_build_object('options', kafka_relay_NAME.settings())",
+									TK_NO_ARGS), 0, 0);
+}
+
 static void
 inherit_old_defaults(TkSource *source, TkRelay *relay)
 {
-	const char *note = tk_text_at(tk_ask_source(source, relay, FIND_LOST_NOTE, TK_NO_ARGS), 0, 0);
 	TkTextRows	kept = tk_relay_query("SELECT old_defaults FROM kafka.convert_options('relay', $1::jsonb, $2::jsonb)",
-									  TK_ARGS(relay->given, note != NULL ? note : "{}"));
+									  TK_ARGS(relay->given, describe_lost_relay(source, relay)));
 
 	relay->inherited = tk_text_at(kept, 0, 0);
 	tk_keep_old_defaults(relay, relay->inherited);

@@ -11,7 +11,7 @@
 --   stored       the options in a row of kafka.pipeline    that row
 --   heir         those of a lost pipeline's successor      the lost pipeline's note
 --   container    the same, from a container's settings     the same
---   relay        those of a lost relay's successor, or {}  the lost relay's note, or the row of kafka.relay
+--   relay        those of a lost relay's successor, or {}  the lost relay's note or "options", or the row of kafka.relay
 --
 -- A row or note that has "old_defaults" is of today's release, and passes only those on.  To keep another default, add
 -- a line to the VALUES.  A container's pipelines never needed the lines with "by_sql".  A relay's "adopt" has no line,
@@ -23,6 +23,8 @@ DECLARE
 	by_sql boolean := subject IN ('stored', 'heir');
 	is_relay boolean := subject = 'relay';
 	has_earlier boolean := NOT is_relay OR earlier <> '{}';
+	allowed jsonb := jsonb_path_query_array(earlier, '$.options.keyvalue() ? (@.value == true || @.value == null).key',
+		silent => true);
 	resyncs boolean := (given ->> 'resync_after_rewrite')::boolean;
 BEGIN
 	SELECT coalesce(nullif(earlier -> 'old_defaults', 'null'), jsonb_object_agg(name, value::jsonb), '{}')
@@ -33,9 +35,9 @@ BEGIN
 		('follow', '"table"', by_sql),
 		('resend_history', 'true', by_sql),
 		('compact_topics', 'false', NOT is_relay),
-		('children', 'false', has_earlier),
-		('generated_columns', 'false', has_earlier),
-		('set_replica_identity', 'false', has_earlier AND NOT earlier @> '{"options": {"set_replica_identity": true}}'),
+		('children', 'false', has_earlier AND NOT allowed ? 'children'),
+		('generated_columns', 'false', has_earlier AND NOT allowed ? 'generated_columns'),
+		('set_replica_identity', 'false', has_earlier AND NOT allowed ? 'set_replica_identity'),
 		('store', 'true', is_relay AND earlier -> 'store' = 'true'),
 		('confirm', '"disk"', is_relay AND earlier ->> 'confirm' = 'disk')
 	) d (name, value, applies)

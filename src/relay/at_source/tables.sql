@@ -204,6 +204,13 @@ EXCEPTION WHEN lock_not_available OR insufficient_privilege THEN
 	RETURN false;
 END $$;
 
+-- Returns the mark "moved".  Two moves of a table have the same mark if one transaction has made both, and has updated or
+-- deleted no row of the table in between.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.mark_move(relid oid) RETURNS jsonb LANGUAGE sql
+RETURN CASE WHEN NOT current_setting('track_counts')::boolean THEN '{}'
+	ELSE jsonb_build_object('moved', jsonb_build_object('oid', relid::bigint, 'xid', pg_current_xact_id(),
+		'changes', pg_stat_get_xact_tuples_updated(relid) + pg_stat_get_xact_tuples_deleted(relid))) END;
+
 -- Returns the marks by which the relay notices that a table's description lacks other DDL (receiver/outdated.sql).
 -- "unattached" includes the tables that this transaction has detached, even if its snapshot has never had them as
 -- partitions.
@@ -270,7 +277,8 @@ BEGIN
 			marks := marks || '{"published_before": true}';
 		END IF;
 		IF former <> (kafka_relay_NAME.find_membership(relid)).kind AND NOT late THEN
-			marks := marks || jsonb_build_object('moved_empty', kafka_relay_NAME.stays_empty(relid));
+			marks := marks || jsonb_build_object('moved_empty', kafka_relay_NAME.stays_empty(relid))
+				|| kafka_relay_NAME.mark_move(relid);
 		END IF;
 
 		-- PostgreSQL doesn't report the attached table.  This test also finds those of younger transactions.

@@ -14,7 +14,7 @@ use Verify qw(verification);
 
 my $source = new_source('source', "client_min_messages = error\n");
 my $relay  = new_relay('relay', "client_min_messages = error\nmax_worker_processes = 20\n");
-my @tables = qw(added computed rewritten widened labelled rekeyed gapped parts unreported);
+my @tables = qw(added computed rewritten widened labelled rekeyed gapped parts unreported reindexed thinned);
 
 # The relay stores the tables of the schema "stored". Those of "direct" are its own.
 my @schemas = qw(direct stored unstored);
@@ -129,6 +129,9 @@ migrate($_) foreach 'ALTER TABLE computed ADD token uuid DEFAULT gen_random_uuid
   "ALTER TYPE state RENAME VALUE 'new' TO 'open'",
   'ALTER TABLE rekeyed ALTER id TYPE int USING id + 100',
   'ALTER TABLE parts DETACH PARTITION parts_1',
+  'CREATE UNIQUE INDEX fresh ON reindexed (id); ALTER TABLE reindexed DROP CONSTRAINT reindexed_pkey; '
+  . 'ALTER TABLE reindexed ADD PRIMARY KEY USING INDEX fresh',
+  'ALTER TABLE thinned DROP CONSTRAINT thinned_pkey; DELETE FROM thinned WHERE id = 20; ALTER TABLE thinned ADD PRIMARY KEY (id)',
   'ALTER TABLE gapped ALTER v TYPE text USING upper(v); ALTER TABLE gapped REPLICA IDENTITY NOTHING; '
   . 'DELETE FROM gapped WHERE id = 20; ALTER TABLE gapped REPLICA IDENTITY DEFAULT';
 query($relay, 'ALTER TABLE direct.unreported ALTER v TYPE text USING upper(v)');
@@ -152,6 +155,9 @@ has_sent('rekeyed', { direct => join(' ', 101 .. 120), relayed => join(' ', -3 .
 	'new keys send all rows, and only a relay takes old keys of the same form for deleted rows');
 has_sent('gapped', join(' ', 1 .. 19), { history_cut => 'skipped', 'history_cut.direct' => 'redefined' },
 	'a rewrite with lost changes sends all rows, and its warning stays because the deleted key has expired');
+has_sent('reindexed', '', {}, 'a key that one transaction drops and adds again sends nothing');
+has_sent('thinned', join(' ', 4 .. 19), { history_cut => 'skipped', 'history_cut.direct' => 'key_changed redefined' },
+	'a DELETE between the two statements counts as a lost change');
 has_sent('parts_1', '', {}, 'a detached partition gets no snapshot');
 is(join(' ', uniq map { value((consume("$pipelines[-1].$_.rewritten"))[-1])->{after}{v} } @schemas),
 	'A', 'the rows that are sent again have the new values');

@@ -48,7 +48,10 @@ foreach my $case (
 		qq("store": true, $rows), '"confirm": "kafka"' ],
 	[ 'a relay that gives identities', 'relay', '{}', '{"options": {"set_replica_identity": true}}',
 		'"children": false, "generated_columns": false' ],
-	[ 'a relay without notes', 'relay', '{}', '{}', '' ],
+	[ 'a new relay', 'relay', '{}', '{}', '' ],
+	[ 'an older relay without notes', 'relay', '{}', '{"options": {"event_triggers": true}}', $rows ],
+	[ 'a relay of today without notes', 'relay', '{}',
+		'{"options": {"children": true, "generated_columns": true, "set_replica_identity": null}}', '' ],
 	[ 'the relay of a file', 'relay', '{}', '{"store": "auto", "confirm": "kafka"}', $rows ])
 {
 	my ($name, $subject, $given, $earlier, $kept, $other) = @$case;
