@@ -269,14 +269,20 @@ vacate(const TkDefinition *d, const TkTouched *table, bool sent)
 }
 
 /*
- * Does a renamed table leave a topic that consumers may read?  The table that replaces another in a swap had only a
- * provisional name.
+ * Follows a sent table that has lost its topic with its name.  Consumers may read that topic, unless the table replaces
+ * another one in a swap.  Then the name was provisional, and the keys that last night's orders_new has left in its
+ * topic must not keep the repair of orders from deleting.
  */
-static bool
-may_leave_topic(const TkDefinition *d, const TkTouched *table)
+static void
+leave_topic(const TkDefinition *d, const TkTouched *table, bool had_rows)
 {
-	return !table->dropped && tk_publishes_table(d, table->relid) && !has_option_topic(d, table->relid) &&
-		(!will_take_over(d, table->relid) || tk_find_vacated(d, table->relid)->relid == table->relid);
+	const char *old_topic = pstrdup(tk_names_of_former_table(d, table->schema, table->name, NULL)->topic);
+
+	if (!will_take_over(d, table->relid) || tk_find_vacated(d, table->relid)->relid == table->relid)
+		tk_warn_of_left_topic(d, table->relid, table->schema, table->name,
+							  had_rows && !will_take_over(d, table->relid));
+	else if (strcmp(old_topic, tk_names_of_table(d, table->relid, NULL)->topic) != 0)
+		tk_withdraw_warnings(d, table->relid, tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE), NIL);
 }
 
 /* A job for retention may move a detached partition to a schema of archives.  Its warning then stays dismissed. */
@@ -302,9 +308,8 @@ follow_departure(const TkDefinition *d, const TkTouched *table)
 		tk_rename_in_hints(d, table->relid, quote_qualified_identifier(table->schema, table->name));
 	if (!table->dropped && (renamed || table->partition != get_rel_relispartition(table->relid)))
 		tk_match_again(d, table);
-	if (had_topic && may_leave_topic(d, table))
-		tk_warn_of_left_topic(d, table->relid, table->schema, table->name,
-							  had_rows && !will_take_over(d, table->relid));
+	if (had_topic && !table->dropped && tk_publishes_table(d, table->relid) && !has_option_topic(d, table->relid))
+		leave_topic(d, table, had_rows);
 	if (!had_rows)
 		return;
 	if (table->dropped || !tk_publishes_table(d, table->relid))

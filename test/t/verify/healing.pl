@@ -62,6 +62,22 @@ subtest 'a swap while the worker is down' => sub {
 	is_mirrored($node, 'heal.public.swapped', 'TABLE swapped', 'the topic has the new table');
 };
 
+subtest 'a nightly swap' => sub {
+	query($node, 'CREATE SCHEMA night; CREATE TABLE night.t (id int PRIMARY KEY); INSERT INTO night.t SELECT generate_series(1, 9)');
+	create_pipeline($node, 'night', options => { include => 'night[.].*' });
+	foreach my $night (1 .. 4)
+	{
+		my $load = "CREATE TABLE night.fresh (LIKE night.t INCLUDING ALL); INSERT INTO night.fresh SELECT id FROM night.t WHERE id > $night";
+		my $swap = 'DROP TABLE night.t; ALTER TABLE night.fresh RENAME TO t';
+
+		query($node, "BEGIN; $_; COMMIT") foreach $night % 2 ? ($load, $swap) : "$load; $swap";
+		settle($node, 'night');
+		warnings_become($node, '', "swap $night heals, although the new table always has the same name at first");
+		is_mirrored($node, 'night.night.t', 'TABLE night.t', '... and the topic has its rows');
+	}
+	query($node, q(CALL kafka.drop_pipeline('night')));
+};
+
 subtest 'a slow repair' => sub {
 	set_rate('8kB');
 	my $notice = migrate('BEGIN; ALTER TABLE wide ADD a int DEFAULT 1; TRUNCATE parts; ALTER TABLE parts ADD a int; '
