@@ -822,7 +822,9 @@ await_visible(TkEntryCopy s, XLogRecPtr target, int64 give_up, const char *advic
 		}
 		if (tk_state_is_sticky(s.state))
 			report_sticky(&s, &text, advice);
-		if (!s.wanted)
+
+		/* Just after a promotion the entry still has the standby's state, until a scout has read the catalog. */
+		if (!s.wanted && (s.state != TK_STATE_STANDBY || RecoveryInProgress()))
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("pipeline \"%s\" is not running", name),

@@ -259,7 +259,7 @@ subtest 'null restores the defaults of the options of a relay' => sub {
 	have_same_names([ keys %$rows ], \@options, 'all options');
 	foreach my $option (sort @options)
 	{
-		my $documented = $rows->{$option}[0] =~ s/`//gr;
+		my $documented = $rows->{$option}[0] =~ s/[`"]//gr;
 		my %other = (true => 'false', false => 'true', kafka => '"disk"', password => '"aws"');
 
 		$alter->($option, $other{$documented} // 'true');
