@@ -22,6 +22,7 @@
 #include "server/catalog/warning_hints.h"
 #include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
 #include "server/table/children.h"
 #include "server/table/column_masks.h"
 #include "server/table/identity.h"
@@ -64,26 +65,34 @@ tk_logs_filtered_columns(const TkSentTable *parent, Relation child)
 	return tk_find_unlogged(child, tk_columns_of_filter(parent->relid, tree)) == NULL;
 }
 
-/* No publication contains the child, so PostgreSQL allows its UPDATE and DELETE even without a replica identity. */
+/*
+ * No publication contains the child, so PostgreSQL allows its UPDATE and DELETE even without a replica identity.  A
+ * relay's source has to publish it, and then publishes only its inserts.
+ */
 static void
 review_identity(TkReview *review)
 {
 	Relation	child = review->member;
 	const char *name = tk_qualified_name(RelationGetRelid(child));
 	const char *problem = NULL;
+	bool		only_inserts = false;
 
 	if ((review->table->operations & (TK_OP_UPDATE | TK_OP_DELETE)) == 0 ||
 		child->rd_rel->relkind != RELKIND_RELATION || tk_identity_kind(child) == REPLICA_IDENTITY_FULL)
 		return;
 	if (!OidIsValid(tk_identity_index(child)))
+	{
 		problem = "has no replica identity";
+		only_inserts = tk_is_altered_at_source(RelationGetRelid(child));
+	}
 	else if (!tk_logs_filtered_columns(review->table, child))
 		problem = "lacks a column of the row filter in its replica identity";
 	if (problem != NULL)
-		tk_add_finding(review, TK_WARNING_CHILD_IDENTITY,
-					   psprintf("%s %s, so its deletes don't reach the topic of table %s", name, problem,
-								tk_qualified_name(review->table->relid)),
-					   tk_suggest_altering(RelationGetRelid(child), "REPLICA IDENTITY FULL"));
+		tk_add_finding_with(review, TK_WARNING_CHILD_IDENTITY, only_inserts ? TK_TRAIT_WITHHELD : 0,
+							psprintf("%s %s, so its %s don't reach the topic of table %s", name, problem,
+									 only_inserts ? "updates and deletes" : "deletes",
+									 tk_qualified_name(review->table->relid)),
+							tk_suggest_altering(RelationGetRelid(child), "REPLICA IDENTITY FULL"));
 }
 
 /* Whoever sets "children": true has chosen the parent's columns, but nobody has decided on an unmatched child. */

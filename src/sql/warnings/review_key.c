@@ -83,7 +83,13 @@ review_uniqueness(TkReview *review, const List *key)
 	/* A hypertable's unique index must include the columns that choose the chunk, so it holds across chunks. */
 	if (uniqueness >= TK_UNIQUE_AT_COMMIT || (uniqueness == TK_UNIQUE_IN_LEAF && tk_is_hypertable(review->root)))
 		return;
-	if (uniqueness == TK_UNIQUE_IN_LEAF && tk_is_unique_at_source(RelationGetRelid(review->root), key))
+
+	/*
+	 * The copy of a partitioned table may lack its index.  A parent's index doesn't cover its inheritance
+	 * children.
+	 */
+	if (uniqueness == TK_UNIQUE_IN_LEAF && review->member->rd_rel->relispartition &&
+		tk_is_unique_at_source(RelationGetRelid(review->root), key))
 		return;
 	member = tk_qualified_name(RelationGetRelid(review->member));
 	if (uniqueness == TK_UNIQUE_UNLESS_NULL)
@@ -338,6 +344,9 @@ tk_review_key(TkReview *review)
 		return;
 	if (review->table->entry->outbox)
 		return;
+	/* A relay gets only the inserts of a child without a replica identity, which review_children.c reports. */
+	if (OidIsValid(tk_without_replica_identity(member)) && tk_is_altered_at_source(member))
+		old_rows = false;
 	unlogged = old_rows ? tk_find_unlogged(review->member, key) : NULL;
 	if (old_rows && unlogged == NULL && member != review->table->relid && review->member->rd_rel->relispartition &&
 		RelationIsPermanent(review->member))
