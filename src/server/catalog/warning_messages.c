@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
+#include "replication/logicalworker.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
@@ -58,7 +59,8 @@ tk_queue_warning_message(const TkDefinition *d, TkWarningKind kind, Oid table, c
 	MemoryContext caller = MemoryContextSwitchTo(CurTransactionContext);
 	Message		message = {d->pipeline_id, pstrdup(d->name), kind, table, pstrdup(reason), pstrdup(hint), own_remedy};
 
-	if (MyBackendType == B_BG_WORKER)
+	/* A relay's apply worker repeats the steps of a migration, so it waits for the commit like a session. */
+	if (MyBackendType == B_BG_WORKER && !IsLogicalWorker())
 		send_together(list_make1(&message));
 	else
 		tk_note(TK_NOTE_WARNING, table, (Oid) d->pipeline_id, memcpy(palloc(sizeof(Message)), &message, sizeof(Message)));
