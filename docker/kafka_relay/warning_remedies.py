@@ -34,6 +34,7 @@ class Warned:
     copy: Copy = field(default_factory=Copy)
     auto_repair: str = "off"  # the pipeline's option, unless it is paused or has given up on this warning
     is_foreign: bool = False  # the member that has caused the warning
+    lacks_column: bool = False  # the table is sent without a column that the relay doesn't get
     hidden_key: dict[str, str] = field(default_factory=dict)  # each such column, with the option that hides it
 
     @property
@@ -207,6 +208,9 @@ def mend_unsent(w: Warned) -> list[Step]:
         return mend_copy(w.copy)
     if w.copy.inserts_only and not w.is_sent:
         return [Step(w.hint), Step('"set_replica_identity: true" below "source" does that for all such tables.')]
+    if w.lacks_column:
+        return [w.dismiss("Use ordinary columns at the source. Or let consumers compute these values, and dismiss "
+                          "the warning")]
     if w.is_sent:
         return [Step('Alter the table at the source, or correct its options below "tables" or "table_rules" in the '
                      "file, and apply it.")]

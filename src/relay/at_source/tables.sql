@@ -147,6 +147,11 @@ BEGIN
 		'generated', (SELECT string_agg('"' || attname || '"', ', ' ORDER BY attnum) FROM pg_attribute
 			WHERE attrelid = relid AND NOT kafka_relay_NAME.is_copied(attgenerated) AND NOT attisdropped),
 		'generated_columns', kafka_relay_NAME.describe_generated(relid),
+		'unpublished', (SELECT jsonb_object_agg(g.attname, ARRAY(SELECT i ->> 'name' FROM jsonb_array_elements(columns) i
+				WHERE (i ->> 'number')::smallint = ANY (kafka_relay_NAME.list_inputs(relid, g.attnum))))
+			FROM pg_attribute g WHERE attrelid = relid AND NOT attisdropped AND CASE attgenerated WHEN 's'
+				THEN NOT kafka_relay_NAME.is_copied('s')
+					AND kafka_relay_NAME.has_option('generated_columns', '[true]') END),
 		'expressions', kafka_relay_NAME.describe_expressions(relid, columns),
 		'named_types', (SELECT jsonb_agg(DISTINCT t - 'is') FROM unnest(types) t WHERE t ->> 'is' = 'named'),
 		'identity', kafka_relay_NAME.find_own_identity(relid, c.relreplident),

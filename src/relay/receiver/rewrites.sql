@@ -46,7 +46,7 @@ COMMENT ON FUNCTION kafka.relay_note_rewrite(kafka.relay_table, jsonb, boolean, 
 CREATE FUNCTION kafka.relay_note_old_toasted(known kafka.relay_table, received jsonb) RETURNS jsonb
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	without_new_columns jsonb := received
+	without_new_columns jsonb := received - 'generated_columns'
 		|| jsonb_build_object('last_column', known.description -> 'last_column', 'columns', jsonb '[]');
 BEGIN
 	RETURN coalesce((

@@ -210,6 +210,33 @@ tk_list_uncopied_columns(Oid relid)
 	return find_described_text(relid, "generated");
 }
 
+List *
+tk_list_unpublished_generated(Oid relid)
+{
+	const JsonbValue *described = find_described(find_copy(relid), "unpublished");
+	List	   *columns = NIL;
+	TkUnpublishedColumn *column = NULL;
+	JsonbIterator *iterator;
+	JsonbIteratorToken token;
+	JsonbValue	value;
+
+	if (described == NULL || described->type != jbvBinary)
+		return NIL;
+	iterator = JsonbIteratorInit(described->val.binary.data);
+	while ((token = JsonbIteratorNext(&iterator, &value, false)) != WJB_DONE)
+	{
+		if (token == WJB_KEY)
+		{
+			column = palloc0(sizeof(TkUnpublishedColumn));
+			column->name = pnstrdup(value.val.string.val, value.val.string.len);
+			columns = lappend(columns, column);
+		}
+		else if (token == WJB_ELEM && value.type == jbvString && column != NULL)
+			column->inputs = lappend(column->inputs, pnstrdup(value.val.string.val, value.val.string.len));
+	}
+	return columns;
+}
+
 const char *
 tk_find_spare_index(Oid relid)
 {

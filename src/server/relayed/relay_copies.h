@@ -76,6 +76,15 @@ extern const char *tk_find_copy_obstacle(Oid relid, const char **hint);
 /* Names the generated columns of a copy's table, which the copy lacks.  NULL: it has none, or is no copy. */
 extern const char *tk_list_uncopied_columns(Oid relid);
 
+typedef struct TkUnpublishedColumn
+{
+	const char *name;
+	List	   *inputs;			/* the names of the columns from which it is computed */
+} TkUnpublishedColumn;
+
+/* Returns those among them that the relay would copy from a source of version 18, as TkUnpublishedColumns. */
+extern List *tk_list_unpublished_generated(Oid relid);
+
 #define TK_GENERATED_HINT "Let consumers compute these values, or use ordinary columns at the source."
 
 /* Has the column the domain that stands for a type which the relay lacks?  Records omit it.  Works in decoding too. */

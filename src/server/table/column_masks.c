@@ -288,6 +288,22 @@ tk_find_column_masks(const TkDefinition *d, Oid relid, const TkTableEntry *entry
 	return tk_decide_masks(&sources, tk_list_columns(relid));
 }
 
+bool
+tk_would_send_generated(const TkDefinition *d, Oid relid, const TkTableEntry *entry, const char *name,
+						const List *inputs)
+{
+	TkMaskSources sources = tk_load_mask_sources(d, relid, entry);
+	TkColumnMask column = {.number = get_attnum(relid, name),.name = pstrdup(name)};
+	TkGeneratedColumn generated = {.is_copied = true};
+	List	   *columns = tk_decide_masks(&sources, lappend(tk_list_columns(relid), &column));
+	const ListCell *lc;
+
+	foreach(lc, inputs)
+		generated.inputs = lappend_int(generated.inputs, get_attnum(relid, lfirst(lc)));
+	return is_chosen(&sources, &column, true) && (column.mask == NULL || column.mask->kind != TK_MASK_OMIT) &&
+		!must_omit(&sources, &generated, &column, columns);
+}
+
 const TkColumnMask *
 tk_column_by_name(const List *columns, const char *name)
 {

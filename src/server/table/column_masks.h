@@ -70,6 +70,10 @@ extern List *tk_load_masks(const TkDefinition *d, const List *relids);
 extern TkMaskSources tk_load_mask_sources(const TkDefinition *d, Oid relid, const TkTableEntry *entry);
 extern List *tk_find_column_masks(const TkDefinition *d, Oid relid, const TkTableEntry *entry);
 
+/* Would records have a stored generated column of this name, if the table had it?  inputs: the names of columns. */
+extern bool tk_would_send_generated(const TkDefinition *d, Oid relid, const TkTableEntry *entry, const char *name,
+									const List *inputs);
+
 /* Return a column of such a list.  For one that it lacks the result has no mask, and the number 0. */
 extern const TkColumnMask *tk_column_by_name(const List *columns, const char *name);
 extern const TkColumnMask *tk_column_by_number(const List *columns, int number);

@@ -92,6 +92,31 @@ review_missing_types(TkReview *review)
 	}
 }
 
+/* A child may generate a column that is an ordinary one in its parent.  Its records have nulls there. */
+static void
+review_unpublished_generated(TkReview *review)
+{
+	const TkSentTable *table = review->table;
+	Oid			member = RelationGetRelid(review->member);
+	char	   *names = NULL;
+	ListCell   *lc;
+
+	foreach(lc, table->entry->outbox ? NIL : tk_list_unpublished_generated(member))
+	{
+		const TkUnpublishedColumn *column = lfirst(lc);
+
+		if ((member == table->relid || get_attnum(table->relid, column->name) != InvalidAttrNumber) &&
+			tk_would_send_generated(table->d, table->relid, table->entry, column->name, column->inputs))
+			names = psprintf("%s\"%s\"", names != NULL ? psprintf("%s, ", names) : "", column->name);
+	}
+	if (names != NULL && (member == table->relid || tk_sends_rows_of(table, member)))
+		tk_add_finding_with(review, TK_WARNING_NOT_SENT, TK_TRAIT_OF_COLUMN,
+							psprintf("the generated columns of table %s are not sent, because the source is older than "
+									 "PostgreSQL 18: %s", tk_qualified_name(member), names),
+							psprintf(TK_GENERATED_HINT " If consumers don't need them, %s.",
+									 tk_propose_dismissal(table->d, TK_WARNING_NOT_SENT, table->relid)));
+}
+
 /* Is it oid, a domain over oid such as "lo", or an array of these? */
 static bool
 may_name_large_objects(Oid type)
@@ -160,6 +185,7 @@ static void (*const reviewers[]) (TkReview *review) =
 		review_copy,
 		tk_review_key,
 		review_missing_types,
+		review_unpublished_generated,
 		review_large_objects,
 		tk_review_partition_by,
 		tk_review_children,
