@@ -72,6 +72,8 @@
 	"other statement for the relay.")
 #endif
 
+#ifdef CAUSE
+
 /* The pipeline is not to run. */
 CAUSE(PAUSED, "paused", RESUME " starts the pipeline again, and sends the changes that have waited.",
 	  RESUME_STEP("Go on where it has stopped"))
@@ -345,3 +347,5 @@ CAUSE(STANDBYS_HOLD_WAL, "standbys_hold_wal", "The view kafka.pipelines says whi
 CAUSE(RELIES_ON_DISK, "relies_on_disk", "Keep the relay's disk until the pipelines have caught up.")
 CAUSE(SOURCE_UPDATE_FAILS, "source_update_fails", "$advice", SCRIPT_STEP)
 CAUSE(RELEASE_FAULTY, "release_faulty", "$advice")
+
+#endif							/* CAUSE */

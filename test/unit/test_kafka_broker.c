@@ -649,6 +649,7 @@ a_record_that_is_too_large_is_named(void)
 	int			i;
 
 	/* The broker's limit applies after compression. */
+	(void) unit_seed();
 	for (i = 0; i < 30000; i++)
 		value[i] = (char) random_u32();
 	OK(tk_topic_create(p, topic, &spec, &patient, &error));

@@ -366,6 +366,7 @@ a_refused_record_is_known_when_a_later_one_fails(void)
 	size_t		len = sizeof(value);
 
 	/* The broker's limit applies after compression. */
+	(void) unit_seed();
 	for (size_t i = 0; i < len; i++)
 		value[i] = (char) random_u32();
 	OK(tk_topic_create(p, topic, &spec, &patient, &error));

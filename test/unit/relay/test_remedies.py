@@ -67,7 +67,8 @@ class RemediesTest(unittest.TestCase):
     def test_each_subcommand_of_a_cause_parses(self):
         """monitoring/causes.pl checks the statements and the settings."""
         string = r'"(?:[^"\\]|\\.)*"'
-        commands = re.findall(rf'\bRUN\((?:text|(?:{string}[\s\\]*)+),[\s\\]*"([^"]*)"\)', read("src/server/cause_list.h"))
+        causes = read("src/server/cause_list.h")
+        commands = re.findall(rf'\bRUN\((?:text|(?:{string}[\s\\]*)+),[\s\\]*"([^"]*)"\)', causes)
         self.assertLessEqual({"resume $name", "prepare $role", "finish-upgrade"}, set(commands))
         self.check([[make_step("Do", re.sub(r"\$\w+", "shop", each).split(), None, None)] for each in commands])
 
