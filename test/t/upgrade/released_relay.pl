@@ -920,7 +920,10 @@ END
 	is(scalar(() = consume("$name.message")), 4, 'each message has come once');
 	is(query($relay, 'SELECT DISTINCT "table" FROM kafka.pipeline_tables'), 'orders', 'the excluded table stays out');
 	is(query($relay, 'SELECT kind, reason FROM kafka.warnings'), '', 'there is no warning');
-	like($container->run_script(['plan']), qr/^0: (?!.*(set by SQL|earlier release))/s, 'the plan has nothing to say');
+	my $plan = $container->run_script(['plan']);
+	like($plan, qr/^0: (?!.*set by SQL).*^Nothing would change/ms, 'the plan has no change');
+	is(join(' ', sort keys %{ { map { $_ => 1 } $plan =~ /earlier release .*?value: (\w+)/g } }),
+		'auto_delete children compact_topics generated_columns set_replica_identity', 'the plan lists the old defaults');
 	$container->health_becomes(qr/^0: healthy/, 'the container is healthy');
 	$container->kill_all;
 	return $source->stop;
