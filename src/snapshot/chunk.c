@@ -11,7 +11,6 @@
  */
 #include "postgres.h"
 
-#include "access/detoast.h"
 #include "access/heapam.h"
 #include "access/relation.h"
 #include "access/tableam.h"
@@ -66,9 +65,6 @@
 /* With more WAL than this that the reader may not read yet, a standby may need long for it. */
 #define FAR_BEHIND (UINT64CONST(64) * 1024 * 1024)
 #define STANDBY_MS 100
-
-/* Under max_read_rate a snapshot makes up for pauses of this length, so that it needn't sleep after each block. */
-#define RATE_CREDIT_US INT64CONST(50000)
 
 /* Transactions are being sent if the last one was sent so recently. */
 #define BUSY_US INT64CONST(100000)
@@ -248,23 +244,6 @@ tk_check_chunk_file(Relation rel, Oid filenode)
  * ----------------------------------------------------------------
  */
 
-static int64
-measure_toasted_values(Relation rel, HeapTuple row)
-{
-	int64		bytes = 0;
-
-	for (int i = 0; i < RelationGetNumberOfAttributes(rel); i++)
-	{
-		bool		isnull;
-		Datum		value = heap_getattr(row, i + 1, RelationGetDescr(rel), &isnull);
-
-		if (!isnull && TupleDescAttr(RelationGetDescr(rel), i)->attlen == -1 &&
-			VARATT_IS_EXTERNAL(DatumGetPointer(value)))
-			bytes += (int64) toast_datum_size(value);
-	}
-	return bytes;
-}
-
 int
 tk_send_block(const TkChunk *chunk, Relation rel, TkChangeId id, TkWantsRow wants, void *arg)
 {
@@ -288,10 +267,10 @@ tk_send_block(const TkChunk *chunk, Relation rel, TkChangeId id, TkWantsRow want
 		row.lsn = tk_find_row_position(rel, &found.rows[i]);
 		rows[sent++] = row;
 		if (tk_max_read_rate > 0 && HeapTupleHasExternal(tuple))
-			bytes += measure_toasted_values(rel, tuple);
+			bytes += tk_measure_toasted_values(rel, tuple);
 	}
 	if (tk_max_read_rate > 0)
-		tk_count_read_bytes(bytes, tk_now_us() - RATE_CREDIT_US);
+		tk_count_read_bytes(bytes, tk_now_us() - TK_RATE_CREDIT_US);
 	tk_decode_rows(rows, sent);
 	ReleaseBuffer(found.buffer);
 	tk_end_block();
