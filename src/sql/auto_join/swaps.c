@@ -269,9 +269,9 @@ vacate(const TkDefinition *d, const TkTouched *table, bool sent)
 }
 
 /*
- * Follows a sent table that has lost its topic with its name.  Consumers may read that topic, unless the table replaces
- * another one in a swap.  Then the name was provisional, and the keys that last night's orders_new has left in its
- * topic must not keep the repair of orders from deleting.
+ * A renamed table leaves its old topic, which consumers may still read, so the table gets a warning.  The exception is
+ * a swap, in which orders_new becomes orders.  The table then loses its warnings about the topic of orders_new, because
+ * stale keys in that topic must not keep the repair of orders from deleting.
  */
 static void
 leave_topic(const TkDefinition *d, const TkTouched *table, bool had_rows)
