@@ -17,6 +17,7 @@ typedef struct TkTableTrouble
 	const char *reason;			/* NULL: they can be sent */
 	TkDiagnosis diagnosis;
 	bool		is_of_topic;	/* the reason names the topic or its subject, and not the table */
+	bool		is_refused;		/* Kafka doesn't give the table its topic */
 } TkTableTrouble;
 
 /*

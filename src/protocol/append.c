@@ -408,7 +408,7 @@ send_some(TkProducer *producer, int first, int end)
 static void
 await_delivery(TkProducer *producer, const Gathered *record)
 {
-	int64_t		deadline = tk_deadline_in(tk_pipeline->checkpoint_timeout);
+	TkAckDeadline deadline = tk_begin_deadline(producer, tk_pipeline->checkpoint_timeout);
 	TkKafkaStatus status;
 	TkKafkaError error;
 
@@ -417,7 +417,7 @@ await_delivery(TkProducer *producer, const Gathered *record)
 		status = tk_producer_flush(producer, &tk_kafka_slice, &error);
 		if (status != TK_KAFKA_OK && status != TK_KAFKA_RETRY && record != NULL)
 			tk_judge_refused(record->suspect, record->to, bytes_of(record->key), record->key.len, &error);
-	} while (tk_kafka_again(status, &error, deadline, "waiting for an acknowledgement"));
+	} while (tk_kafka_again(status, &error, tk_renew_deadline(&deadline, producer), "waiting for an acknowledgement"));
 }
 
 static void

@@ -32,7 +32,7 @@
 #include "protocol/watermarks.h"
 
 /* How long the commit of a start record may take */
-#define START_PATIENCE_US INT64_C(60000000)
+#define START_PATIENCE_MS 60000
 
 /* How long a checkpoint waits for its transaction's description.  Without it a crash before the commit means a replay. */
 #define DESCRIPTION_PATIENCE_MS 500
@@ -73,14 +73,14 @@ tk_await(TkWaitKind awaited, long timeout)
 
 /* The current Kafka transaction gets no more records. */
 static TkClosing *
-begin_closing(int64_t deadline)
+begin_closing(int patience_ms)
 {
 	TkClosing  *closing = &queue.checkpoints[queue.n++];
 
 	memset(closing, 0, sizeof(*closing));
 	closing->opened_us = tk_pool->opened_us;
 	closing->producer = tk_pool_next();
-	closing->deadline = deadline;
+	closing->deadline = tk_begin_deadline(tk_pool->producers[closing->producer], patience_ms);
 	return closing;
 }
 
@@ -106,7 +106,7 @@ producer_of(const TkClosing *closing)
 static bool
 task_again(TkClosing *closing, TkProducerTask task, TkKafkaStatus status, const TkKafkaError *error)
 {
-	if (!tk_kafka_again(status, error, closing->deadline,
+	if (!tk_kafka_again(status, error, tk_renew_deadline(&closing->deadline, producer_of(closing)),
 						task == TK_PRODUCER_FLUSH ? "waiting for acknowledgements" : "committing a transaction"))
 		return false;
 	tk_wait_end();				/* the process may have to wait now, or not */
@@ -117,7 +117,7 @@ static void
 begin_task(TkClosing *closing, TkProducerTask task)
 {
 	closing->looked_us = tk_now_us();
-	tk_start_task(producer_of(closing), task, closing->deadline);
+	tk_start_task(producer_of(closing), task, closing->deadline.at_us);
 }
 
 /* Is the task done?  look: also see whether it takes too long.  The clock is too slow to ask at each WAL record. */
@@ -132,7 +132,7 @@ task_done(TkClosing *closing, TkProducerTask task, bool look)
 	{
 		if (!task_again(closing, task, status, &error))
 			return true;
-		tk_start_task(producer, task, closing->deadline);
+		tk_start_task(producer, task, closing->deadline.at_us);
 	}
 	else if (look && tk_now_us() - closing->looked_us >= TK_TASK_LOOK_US)
 	{
@@ -177,9 +177,9 @@ flush_here(const TkClosing *closing)
  * one, so that an end of the process treats them like one.
  */
 static void
-commit_without_row(int64_t deadline)
+commit_without_row(int patience_ms)
 {
-	TkClosing  *closing = begin_closing(deadline);
+	TkClosing  *closing = begin_closing(patience_ms);
 	int			producer;
 	bool		repeated;
 
@@ -213,7 +213,7 @@ tk_commit_start_record(void)
 	tk_pool_open_progress_topic();
 	tk_open_transaction();
 	tk_append_progress(tk_current_checkpoint->id - 1, true);
-	commit_without_row(tk_now_us() + START_PATIENCE_US);
+	commit_without_row(START_PATIENCE_MS);
 }
 
 bool
@@ -235,7 +235,7 @@ tk_commit_heartbeat(bool stopping)
 	tk_open_transaction();
 	(void) tk_send_watermark(tk_current_producer());
 	queue.heartbeat = true;
-	commit_without_row(tk_deadline_in(tk_pipeline->checkpoint_timeout));
+	commit_without_row(tk_pipeline->checkpoint_timeout);
 	queue.heartbeat = false;
 	return true;
 }
@@ -496,7 +496,7 @@ tk_trigger_checkpoint(uint64_t read_lsn, bool dry)
 	tk_append_progress(tk_current_checkpoint->id, false);
 	TK_FAILPOINT(AFTER_PROGRESS_APPEND);
 
-	closing = begin_closing(tk_deadline_in(tk_pipeline->checkpoint_timeout));
+	closing = begin_closing(tk_pipeline->checkpoint_timeout);
 	closing->checkpoint = tk_take_checkpoint();
 	closing->triggered_at = triggered_at;
 	tk_seek_next_proof();

@@ -6,6 +6,7 @@
 #define TK_CLOSING_H
 
 #include "protocol/append.h"
+#include "protocol/patience.h"
 #include "server/report.h"
 
 typedef struct TkClosing
@@ -15,7 +16,7 @@ typedef struct TkClosing
 	int64_t		triggered_at;	/* by PostgreSQL's clock */
 	int64_t		opened_us;		/* when its Kafka transaction began, by this machine's clock */
 	int64_t		start_ms;		/* the same by the coordinator's clock; 0: not known */
-	int64_t		deadline;		/* µs */
+	TkAckDeadline deadline;
 	int64_t		looked_us;		/* when its deadline, and wishes to stop, were looked at last */
 	bool		repeated;		/* its end was asked for twice, so the producer must be renewed */
 } TkClosing;

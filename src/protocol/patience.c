@@ -76,6 +76,22 @@ tk_last_outage(void)
 	return patience.outage_us;
 }
 
+TkAckDeadline
+tk_begin_deadline(const TkProducer *producer, int patience_ms)
+{
+	TkAckDeadline deadline = {tk_deadline_in(patience_ms), patience_ms, tk_producer_acknowledged(producer)};
+
+	return deadline;
+}
+
+int64_t
+tk_renew_deadline(TkAckDeadline *deadline, const TkProducer *producer)
+{
+	if (tk_producer_acknowledged(producer) != deadline->acknowledged)
+		*deadline = tk_begin_deadline(producer, deadline->patience_ms);
+	return deadline->at_us;
+}
+
 /* Kafka has answered. */
 static void
 end_silence(void)

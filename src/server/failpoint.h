@@ -48,6 +48,9 @@
 	X(SNAPSHOT_BEGUN, "snapshot-begun") \
 	X(SNAPSHOT_CHUNK, "snapshot-chunk") \
 	X(SNAPSHOT_FINISHED, "snapshot-finished") \
+	X(TOPIC_REFUSED, "topic-refused") \
+	X(TOPIC_AWAITED, "topic-awaited") \
+	X(TOPIC_FOUND, "topic-found") \
 	X(ORDERLY_STOP, "orderly-stop") \
 	X(POSITION_RECORDED, "position-recorded") \
 	X(MEND_ROWS_SENT, "mend-rows-sent") \

@@ -519,6 +519,7 @@ apply_publication(TkPipelineEntry *entry, const TkPublication *p, bool news)
 		entry->refusal.oversize = 0;
 		entry->refusal.ntopics = 0; /* and we may have the permission to write to them */
 		entry->refusal.codec = false;
+		entry->refusal.timeout = 0;
 		if (entry->pid == 0 || (p->wanted && (failing || tk_state_is_sticky(entry->state))))
 			tk_note_state(entry, p->wanted ? TK_STATE_STARTING : p->state, p->reason, p->diagnosis);
 	}

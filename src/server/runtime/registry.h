@@ -73,6 +73,7 @@ typedef struct TkRefusal
 	int64		last;
 	bool		topic;			/* we may not write to some topic, so check each of them */
 	bool		codec;			/* the brokers lack the default codec, so batches aren't compressed */
+	int			timeout;		/* ms; replaces the default transaction_timeout, which was refused; 0 = none */
 	size_t		oversize;		/* records get no extra TOASTed values that make them as large as this; 0 = no
 								 * limit */
 	int			ntopics;		/* the topics that this check has found; a new one replaces the oldest */
