@@ -148,31 +148,16 @@ find_exceeded_limit(const TkDelivery *delivery, const TkRecord *record, TkDeadLe
 {
 	size_t		headers = delivery->more_headers_size;
 	int			nheaders = delivery->more_headers + record->nheaders;
-	size_t		batch_limit = tk_batch_limit(delivery->route);
-	TkRecordSize size;
+	TkExcess	excess;
 
 	for (int i = 0; i < record->nheaders; i++)
 		headers += tk_header_size(strlen(record->headers[i].name), record->headers[i].value);
 	tk_count_headers(record, delivery->omitted, &headers, &nheaders);
-
-	/* The record may still get the header pg.last. */
-	if (tk_encode_options->metadata_headers)
-	{
-		const TkSpan last = {0, strlen("true")};
-
-		headers += tk_header_size(strlen("pg.last"), last);
-		nheaders++;
-	}
-	size = tk_record_size(record->key, record->value, headers, nheaders);
-	letter->size = size.bytes;
-	letter->limit = tk_record_limit(delivery->route);
-	if (size.client > letter->limit)
-		return "message.max.bytes";
-	letter->limit = tk_client_limits->queue;
-	if (record->value.len > letter->limit)
-		return "queue.buffering.max.kbytes";
-	letter->limit = batch_limit;
-	return batch_limit > 0 && size.batch > batch_limit ? "max.message.bytes" : NULL;
+	excess = tk_find_excess(tk_client_limits, delivery->route->max_batch, record->key, record->value, headers, nheaders,
+							tk_encode_options->metadata_headers);
+	letter->size = excess.size;
+	letter->limit = excess.limit;
+	return excess.name;
 }
 
 /* Returns words that name the column with the largest value, or "" if none has a size. */

@@ -79,9 +79,6 @@
 /* For fewer topics a batch isn't worth its own connection. */
 #define BATCH_MIN_TOPICS 8
 
-/* Headers and varints of a record are counted only if its key and value come so close to the limit. */
-#define MARGIN 2048
-
 /* A topic that kafka.set_table() or a shared rule has given to tables */
 typedef struct ChosenTopic
 {
@@ -131,14 +128,10 @@ note_chosen_topic(const char *topic, Oid relid)
 void
 tk_topics_init(void)
 {
-	TkProducer *producer = tk_current_producer();
 	HASHCTL		control = {0};
 	ListCell   *lc;
 
-	client_limits.record = tk_producer_max_record(producer);
-	client_limits.queue = tk_producer_max_queue(producer);
-	client_limits.follows_topics = !tk_conf_has(tk_pipeline->conf, "message.max.bytes");
-	client_limits.counts_compressed = tk_conf_codec(tk_pipeline->conf) != NULL && tk_conf_compresses(tk_pipeline->conf);
+	client_limits = tk_find_client_limits(tk_pipeline->conf, tk_wants_dead_letters());
 	control.keysize = TK_TOPIC_MAX + 1;
 	control.entrysize = sizeof(TkTopicRoute);
 	control.hash = hash_topic;
@@ -174,23 +167,16 @@ tk_wants_dead_letters(void)
 	return tk_pipeline->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER;
 }
 
-/*
- * With the default codec a record must fit uncompressed, because that codec may give way (worker/refusal.c).  Such a
- * record also fits compressed: librdkafka sends a batch uncompressed if compression makes it larger.
- */
 size_t
 tk_batch_limit(const TkTopicRoute *route)
 {
-	return client_limits.counts_compressed && !tk_wants_dead_letters() ? 0 : route->max_batch;
+	return tk_find_batch_limit(&client_limits, route->max_batch);
 }
 
-/* A record that only the broker can judge may cost a transaction, so it gets no more room than the topic is known to have. */
 size_t
 tk_record_limit(const TkTopicRoute *route)
 {
-	if (!client_limits.follows_topics || tk_batch_limit(route) > 0)
-		return client_limits.record;
-	return Min(client_limits.record, Max(route->max_batch, TK_USUAL_RECORD));
+	return tk_find_record_limit(&client_limits, route->max_batch);
 }
 
 size_t
@@ -205,7 +191,7 @@ note_limit(TkTopicRoute *route)
 {
 	size_t		limit = Min(tk_largest_record(route), client_limits.queue);
 
-	route->easy = limit > MARGIN ? limit - MARGIN : 0;
+	route->easy = limit > TK_SIZE_MARGIN ? limit - TK_SIZE_MARGIN : 0;
 }
 
 const TkTableEntry *
@@ -463,7 +449,7 @@ tk_look_for_higher_limit(TkTopicRoute *route)
 	TkTopicRoute copy = *route; /* without an answer the route must keep what it knows */
 	TkTopicRoute *asked = &copy;
 
-	if (route->max_batch > 0 && route->max_batch < client_limits.record + MARGIN)
+	if (route->max_batch > 0 && route->max_batch < client_limits.record + TK_SIZE_MARGIN)
 		ask_limits(&asked, 1);
 	if (copy.max_batch > route->max_batch)
 		tk_pipeline->entry->refusal.oversize = 0;

@@ -11,6 +11,7 @@
 #include "kafka/kafka_settings.h"
 #include "protocol/append.h"
 #include "server/catalog/catalog.h"
+#include "sql/produce/size_limits.h"
 
 /* When Kafka was asked something */
 typedef struct TkAsked
@@ -61,15 +62,7 @@ extern bool tk_is_compacted_by_default(const TkTopicRoute *route, Oid relid);
 /* Asks Kafka about a topic that has existed. */
 extern bool tk_is_topic_deleted(const char *topic);
 
-/* What the pool's producers take: one record, the values in their queue */
-typedef struct TkClientLimits
-{
-	size_t		record;
-	size_t		queue;
-	bool		follows_topics; /* the user has not set message.max.bytes */
-	bool		counts_compressed;	/* the user has chosen a codec, so a record's compressed size counts */
-} TkClientLimits;
-
+/* What the pool's producers take */
 extern const TkClientLimits *const tk_client_limits;
 
 /* Returns how large a batch of the topic may be; 0: that is not known, or only the broker can tell. */

@@ -179,7 +179,10 @@ struct TkProducer
  * more, which queue.buffering.max.kbytes doesn't count.  If the queue is full,
  * the worker waits.
  */
-#define QUEUE_KBYTES "65536"
+#define QUEUE_KBYTES 65536
+
+/* The default for message.max.bytes fits the queue.  The caller goes by each topic's limit. */
+#define RECORD_BYTES "64000000"
 
 /*
  * Headers need about 600 bytes a record more, in an allocation for each
@@ -189,8 +192,7 @@ struct TkProducer
 
 static const TkDefault producer_defaults[] = {
 	{"queue.buffering.max.messages", "100000", NULL},
-	{"queue.buffering.max.kbytes", QUEUE_KBYTES, NULL},
-	{"message.max.bytes", "64000000", NULL},	/* it fits the queue; the caller goes by each topic's limit */
+	{"message.max.bytes", RECORD_BYTES, NULL},
 	{"topic.metadata.propagation.max.ms", "10000", NULL},
 	{"compression.codec", TK_DEFAULT_CODEC, "compression.type"},
 };
@@ -571,25 +573,30 @@ watch_requests(rd_kafka_t *rk, const rd_kafka_conf_t *conf, void *opaque, char *
 	return RD_KAFKA_RESP_ERR_NO_ERROR;
 }
 
-/* librdkafka's queue must be able to hold the largest allowed record. */
+size_t
+tk_producer_max_record(const TkKafkaConf *user)
+{
+	const char *bytes = tk_conf_value(user, "message.max.bytes");
+
+	return (size_t) strtoul(bytes != NULL ? bytes : RECORD_BYTES, NULL, 0);
+}
+
+/* By default librdkafka's queue can hold the largest allowed record. */
+size_t
+tk_producer_max_queue(const TkKafkaConf *user)
+{
+	const char *given = tk_conf_value(user, "queue.buffering.max.kbytes");
+	size_t		needed = tk_producer_max_record(user) / 1024 + 1;
+
+	if (given != NULL)
+		return (size_t) strtoul(given, NULL, 0) * 1024;
+	return (needed > QUEUE_KBYTES ? needed : QUEUE_KBYTES) * 1024;
+}
+
 static bool
 make_room(rd_kafka_conf_t *conf, const TkKafkaConf *user, TkKafkaError *error)
 {
-	int			i;
-
-	if (tk_conf_has(user, "queue.buffering.max.kbytes"))
-		return true;
-	for (i = 0; i < user->nproperties; i++)
-	{
-		long		kbytes;
-
-		if (strcmp(user->properties[i].name, "message.max.bytes") != 0)
-			continue;
-		kbytes = atol(user->properties[i].value) / 1024 + 1;
-		if (kbytes > atol(QUEUE_KBYTES) && !tk_conf_set_int(conf, "queue.buffering.max.kbytes", (int) kbytes, error))
-			return false;
-	}
-	return true;
+	return tk_conf_set_int(conf, "queue.buffering.max.kbytes", (int) (tk_producer_max_queue(user) / 1024), error);
 }
 
 /* message.max.bytes limits batches too.  Our default for it is meant for single records, so batches keep the usual limit. */
@@ -646,26 +653,6 @@ conf_size(const TkProducer *p, const char *property)
 	if (rd_kafka_conf_get(rd_kafka_conf(p->client.rk), property, value, &size) != RD_KAFKA_CONF_OK)
 		return SIZE_MAX;
 	return (size_t) strtoul(value, NULL, 10);
-}
-
-static size_t
-queue_bytes(const TkProducer *p)
-{
-	size_t		kbytes = conf_size(p, "queue.buffering.max.kbytes");
-
-	return kbytes == SIZE_MAX ? SIZE_MAX : kbytes * 1024;
-}
-
-size_t
-tk_producer_max_record(const TkProducer *p)
-{
-	return conf_size(p, "message.max.bytes");
-}
-
-size_t
-tk_producer_max_queue(const TkProducer *p)
-{
-	return p->queue_bytes;
 }
 
 size_t
@@ -730,7 +717,7 @@ tk_producer_create(const TkKafkaConf *user, const char *transactional_id, int tr
 	}
 	keep_batch_memory();
 	p->nap = tk_nap_create(p->client.rk);
-	p->queue_bytes = queue_bytes(p);
+	p->queue_bytes = tk_producer_max_queue(user);
 	p->compresses = tk_conf_compresses(user);
 	p->batch_bytes = conf_size(p, "batch.size");
 	p->batch_records = conf_size(p, "batch.num.messages");

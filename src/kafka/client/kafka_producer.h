@@ -114,9 +114,11 @@ extern void tk_producer_await_broker(TkProducer *p);
 /* librdkafka's default for message.max.bytes.  Without that property a producer takes far larger records. */
 #define TK_USUAL_RECORD 1000000
 
-/* The handle's limits: message.max.bytes, the queue's size in bytes, and batch.size */
-extern size_t tk_producer_max_record(const TkProducer *p);
-extern size_t tk_producer_max_queue(const TkProducer *p);
+/* The limits of a producer with these properties: message.max.bytes, and the queue's size in bytes */
+extern size_t tk_producer_max_record(const TkKafkaConf *user);
+extern size_t tk_producer_max_queue(const TkKafkaConf *user);
+
+/* Returns the handle's batch.size. */
 extern size_t tk_producer_batch_size(const TkProducer *p);
 
 /* Describes a key for a message, by its first characters in printable form.  The key may be NULL. */
