@@ -76,25 +76,20 @@ def describe_losses(session: Session, pipelines: list[str]) -> list[str]:
 
 
 def find_backlog(session: Session, pipelines: list[str], seconds: int) -> str | None:
-    """Waits until Kafka has all that the source has committed. Returns why that isn't certain, or else None."""
-    timeout = f"{seconds} s"
-    try:
-        with show_progress("waiting until Kafka has all changes"):
-            if relay := session.fetch("SELECT name FROM kafka.relay"):
-                is_sent = session.fetch("SELECT kafka.wait_for_relay(%s, %s::interval)", relay, timeout)
-            else:
-                is_sent = all(session.fetch("SELECT kafka.wait_for_snapshots(%s, timeout => %s::interval)", name,
-                                            timeout) for name in pipelines)
-    except Problem as problem:
-        return problem.message
-    return None if is_sent else f"the wait has ended after {timeout}"
+    """Waits as kafka.drop_pipeline() does, but drops nothing. Returns why Kafka may lack changes, or else None."""
+    deadline = time.monotonic() + seconds
+    with show_progress("waiting until Kafka has all changes"):
+        for name in pipelines:
+            timeout = f"{max(deadline - time.monotonic(), 1):.3f} s"
+            if cause := session.fetch("SELECT kafka.find_unsent(%s, %s::interval)", name, timeout):
+                return f'Kafka may lack changes of pipeline "{name}". {cause}'.removesuffix(".")
+    return None
 
 
 def await_kafka(session: Session, pipelines: list[str], arguments: Namespace) -> None:
     """--yes alone loses no change."""
-    if not pipelines or not (cause := find_backlog(session, pipelines, arguments.timeout)):
+    if not (message := find_backlog(session, pipelines, arguments.timeout)):
         return
-    message = f"Kafka may lack changes: {cause}"
     detail = "\n".join(["Consumers would never get:", *shorten(describe_losses(session, pipelines))])
     if not arguments.force:
         raise Problem(message, detail, 'Nothing was dropped. Correct what "kafka-relay status" shows, or raise '
@@ -135,7 +130,7 @@ def drop_pipeline(arguments: Namespace) -> None:
         await_kafka(session, [name], arguments)
         removals.note_drop(session, name)
         with show_progress("dropping the pipeline"):
-            session.run("CALL kafka.drop_pipeline(%s)", name)
+            session.run("CALL kafka.drop_pipeline(%s, force => %s)", name, arguments.force)
         await_notes(session, name, arguments.timeout)
         print(f'Pipeline "{name}" is dropped. A restart keeps it so, but an empty volume forgets that, so take the '
               "pipeline out of the settings.")
@@ -159,7 +154,7 @@ def remove_relay(arguments: Namespace) -> None:
         removals.note_removal(session)
         with show_progress("removing the relay"):
             for name in pipelines:
-                session.run("CALL kafka.drop_pipeline(%s)", name)
+                session.run("CALL kafka.drop_pipeline(%s, force => %s)", name, arguments.force)
             session.run("CALL kafka.drop_relay(%s)", relay)
     print(script, flush=True)
     say(f'relay "{relay}" is removed. Let the source\'s administrator run the printed script. A restart keeps the '

@@ -99,6 +99,7 @@ tk_relay_init(void)
 	tk_supply_wanted_hook = tk_announce_demand;
 	tk_relay_notes_hook = tk_ask_for_notes;
 	tk_relay_accepted_hook = tk_peek_accepted_time;
+	tk_relay_arrival_hook = tk_poll_arrival;
 	tk_relay_verify_hook = tk_compare_with_source;
 }
 

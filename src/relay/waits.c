@@ -27,6 +27,7 @@
 #include "server/catalog/members.h"
 #include "server/catalog/outdated.h"
 #include "server/oids.h"
+#include "server/relayed/handover.h"
 #include "server/relayed/relay_copies.h"
 #include "server/relayed/supplied.h"
 #include "server/runtime/clock.h"
@@ -127,24 +128,49 @@ ask_for_heartbeat(bool survey)
 
 /* A new supervisor counts the requests anew, so it is asked again.  A heartbeat's number may go back at the source. */
 static bool
+poll_heartbeat(TkArrival *arrival, const TkRelayState *state, bool survey)
+{
+	if (XLogRecPtrIsInvalid(arrival->position) && (arrival->ticket == 0 || state->asked < arrival->ticket))
+		arrival->ticket = ask_for_heartbeat(survey);
+	else if (XLogRecPtrIsInvalid(arrival->position) && state->answered >= arrival->ticket)
+		arrival->position = state->answer;
+	return !XLogRecPtrIsInvalid(arrival->position) && state->heartbeat > arrival->position;
+}
+
+static bool
 await_heartbeat(Wait *wait, bool survey)
 {
-	int64		ticket = 0;
-	XLogRecPtr	position = InvalidXLogRecPtr;
+	TkArrival	arrival = {0};
 	TkRelayState state;
 
 	do
 	{
 		if (!tk_read_relay_state(&state) && !tk_has_relay())
 			(void) tk_require_relay(wait->name);
-		if (XLogRecPtrIsInvalid(position) && (ticket == 0 || state.asked < ticket))
-			ticket = ask_for_heartbeat(survey);
-		else if (XLogRecPtrIsInvalid(position) && state.answered >= ticket)
-			position = state.answer;
-		if (!XLogRecPtrIsInvalid(position) && state.heartbeat > position)
+		if (poll_heartbeat(&arrival, &state, survey))
 			return true;
 	} while (pause_wait(wait, &state, POLL_MS));
 	return false;
+}
+
+TkArrivalState
+tk_poll_arrival(TkArrival *arrival)
+{
+	TkRelayState state;
+	bool		has_supervisor = tk_read_relay_state(&state);
+	const char *kind = state.trouble.state;
+
+	if (state.is_replaced || strcmp(kind, "off") == 0)
+		return TK_ARRIVAL_BARRED;
+
+	/* Where event triggers are missing or disabled, only a survey finds new tables. */
+	if (strcmp(kind, "slot_lost") == 0 || tk_is_released() ||
+		poll_heartbeat(arrival, &state, strcmp(kind, "incomplete") == 0 || !tk_uses_event_triggers(tk_load_relay())))
+		return TK_ARRIVAL_DONE;
+	arrival->progress = state.written;
+	strlcpy(arrival->reason, state.trouble.reason, sizeof(arrival->reason));
+	return !has_supervisor || strcmp(kind, "retrying") == 0 || strcmp(kind, "failed") == 0 ||
+		strcmp(kind, "stopped") == 0 ? TK_ARRIVAL_FAILING : TK_ARRIVAL_PENDING;
 }
 
 static bool

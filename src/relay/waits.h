@@ -7,6 +7,8 @@
 
 #include "postgres.h"
 
+#include "sql/api/drain.h"
+
 /*
  * For a procedure: waits until no copy is in doubt that could be mended, and reports the progress.  Commits.  An outage
  * of the source is an error only until the stream has brought a heartbeat, or with has_streamed never.
@@ -25,6 +27,9 @@ extern void tk_compare_with_source(Oid table);
 /* These commit nothing.  The first one waits until the relay has applied all that the source has committed by now. */
 extern void tk_await_applied(bool survey);
 extern void tk_await_doubts(void);
+
+/* Implements tk_relay_arrival_hook. */
+extern TkArrivalState tk_poll_arrival(TkArrival *arrival);
 
 /* Waits until Kafka has the pipeline's changes and snapshots.  Returns false at this time of tk_now_us(). */
 extern bool tk_await_pipeline(const char *pipeline, int64 give_up);

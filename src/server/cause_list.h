@@ -21,6 +21,7 @@
 /* Remedies that several causes share */
 #define RESUME "CALL kafka.resume($name)"
 #define DROP "CALL kafka.drop_pipeline($name)"
+#define FORCE_DROP "CALL kafka.drop_pipeline($name, force => true)"
 #define SKIP "CALL kafka.skip($name)"
 #define ACCEPT "CALL kafka.accept_position($name, $position)"
 #define REPAIR "; then CALL kafka.repair($name) fixes the topics."
@@ -46,7 +47,8 @@
 	ACCEPT_STEPS("Otherwise, unless this server is a clone or was replaced,")
 #define RIVAL_STEP SAY("Another container sends this pipeline. Stop one of the two, and don't run \"kafka-relay " \
 	"remove\" in either.")
-#define RECREATE_STEPS RUN("Drop the pipeline", "drop $name"), RUN("Then create it again", "recreate")
+#define RECREATE_STEPS RUN("Drop the pipeline with its unsent changes", "drop $name --force"), \
+	RUN("Then create it again", "recreate")
 #define MODE_STEP SAY("Start the container without \"-c transactional_kafka.mode\" and \"-c " \
 	"transactional_kafka.hosts\", unless this server is a clone.")
 #define KAFKA_STEP SAY("The pipeline tries again by itself. If Kafka's address or login has changed, correct it " \
@@ -195,11 +197,11 @@ CAUSE(SERVER_REFUSED, "server_refused", "Correct the options of the pipeline, of
 	  "mapping, then " RESUME ".", CORRECT_STEP)
 CAUSE(MASK_KEY_MISSING, "mask_key_missing", "$advice, or CREATE USER MAPPING if there is none; then " RESUME ".",
 	  SAY("Write the former secret as \"mask_key\" below \"kafka\" in the file, and apply it."))
-CAUSE(OBJECT_DROPPED, "object_dropped", DROP ", and create the pipeline again.", RECREATE_STEPS)
+CAUSE(OBJECT_DROPPED, "object_dropped", FORCE_DROP ", and create the pipeline again.", RECREATE_STEPS)
 CAUSE(TAKEOVER_FAILED, "takeover_failed", "It has sent nothing. Stop the connector, and create the pipeline anew with "
 	  "its latest offset.", SAY("Stop the connector, and give the pipeline its latest offset in the file."),
 	  RECREATE_STEPS)
-CAUSE(PROGRESS_TOPIC_FOREIGN, "progress_topic_foreign", DROP ", and create the pipeline with another "
+CAUSE(PROGRESS_TOPIC_FOREIGN, "progress_topic_foreign", FORCE_DROP ", and create the pipeline with another "
 	  "progress_topic.", SAY("Give the pipeline another \"progress_topic\" in the file."), RECREATE_STEPS)
 CAUSE(PROGRESS_TOPIC_UNFIT, "progress_topic_unfit", "If nothing else uses that topic, $advice and " RESUME ".",
 	  CORRECT_STEP)

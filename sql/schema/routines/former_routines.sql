@@ -9,6 +9,8 @@ BEGIN ATOMIC
 		('alter_relay', 'name, jsonb, text, text, text', true),
 		('create_relay', 'name, text, text, text', true),
 		('create_relay', 'name, text, jsonb, text, text', true),
+		('drop_pipeline', 'name', true),
+		('drop_pipeline_if_exists', 'name', true),
 		('former_live', '', true),
 		('former_live_on_server', '', true),
 		('former_live_relay', '', true),

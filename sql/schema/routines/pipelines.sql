@@ -6,10 +6,15 @@ AS 'MODULE_PATHNAME', 'tk_create_pipeline' LANGUAGE C;
 COMMENT ON PROCEDURE kafka.create_pipeline(name, name, regclass[], name, jsonb) IS
 'defines a pipeline and waits until it captures every transaction that begins from now on';
 
-CREATE PROCEDURE kafka.drop_pipeline(pipeline name)
+CREATE PROCEDURE kafka.drop_pipeline(pipeline name, force boolean DEFAULT false)
 AS 'MODULE_PATHNAME', 'tk_drop_pipeline' LANGUAGE C;
-COMMENT ON PROCEDURE kafka.drop_pipeline(name) IS
-'stops a pipeline and removes its slot, publications and definition; leaves its topics';
+COMMENT ON PROCEDURE kafka.drop_pipeline(name, boolean) IS
+'waits for Kafka unless forced, and removes a pipeline''s slot, publications and definition; leaves its topics';
+
+CREATE FUNCTION kafka.find_unsent(pipeline name, timeout interval) RETURNS text
+AS 'MODULE_PATHNAME', 'tk_find_unsent' LANGUAGE C PARALLEL UNSAFE;
+COMMENT ON FUNCTION kafka.find_unsent(name, interval) IS
+'internal: the wait of drop_pipeline() for kafka-relay; returns why Kafka may lack changes, or null';
 
 -- These also require the right to execute the procedure without the condition, so that older grants cover them.
 CREATE PROCEDURE kafka.create_pipeline_if_not_exists(pipeline name, server name, tables regclass[] DEFAULT NULL,
@@ -18,9 +23,10 @@ AS 'MODULE_PATHNAME', 'tk_create_pipeline_if_not_exists' LANGUAGE C;
 COMMENT ON PROCEDURE kafka.create_pipeline_if_not_exists(name, name, regclass[], name, jsonb) IS
 'calls kafka.create_pipeline() unless a pipeline has this name';
 
-CREATE PROCEDURE kafka.drop_pipeline_if_exists(pipeline name)
+CREATE PROCEDURE kafka.drop_pipeline_if_exists(pipeline name, force boolean DEFAULT false)
 AS 'MODULE_PATHNAME', 'tk_drop_pipeline_if_exists' LANGUAGE C;
-COMMENT ON PROCEDURE kafka.drop_pipeline_if_exists(name) IS 'calls kafka.drop_pipeline() if a pipeline has this name';
+COMMENT ON PROCEDURE kafka.drop_pipeline_if_exists(name, boolean) IS
+'calls kafka.drop_pipeline() if a pipeline has this name';
 
 CREATE FUNCTION kafka.alter_pipeline(pipeline name, options jsonb) RETURNS void
 AS 'MODULE_PATHNAME', 'tk_alter_pipeline' LANGUAGE C PARALLEL UNSAFE;

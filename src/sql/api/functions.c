@@ -1,14 +1,13 @@
 /*
  * functions.c
  *	  Functions that send a request to a pipeline's worker and wait for the
- *	  answer: drop_pipeline, pause, resume, accept_position, checkpoint, wait_for.
+ *	  answer: pause, resume, accept_position, checkpoint, wait_for.
  *
  * A request is a committed change of the definition, because the worker must see
  * it.  So the procedures commit before they wait.  The answer is the worker's state
  * in the registry.  If a procedure is cancelled while it waits, its request remains
  * in force.  The exception is create_pipeline(), which removes a pipeline that
- * doesn't capture yet.  Inside a transaction it and drop_pipeline() wait for nothing
- * (deferred.h).
+ * doesn't capture yet.  Inside a transaction it waits for nothing (deferred.h).
  */
 #include "postgres.h"
 
@@ -57,7 +56,6 @@
 #include "sql/auto_join/swaps.h"
 #include "sql/ddl/eventless.h"
 #include "sql/masks/masked_topics.h"
-#include "sql/produce/producers.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/definition_row.h"
 #include "sql/tables/publications.h"
@@ -65,8 +63,6 @@
 #include "sql/warnings/review.h"
 #include "sql/warnings/upgrade_gap.h"
 
-PG_FUNCTION_INFO_V1(tk_drop_pipeline);
-PG_FUNCTION_INFO_V1(tk_drop_pipeline_if_exists);
 PG_FUNCTION_INFO_V1(tk_pause);
 PG_FUNCTION_INFO_V1(tk_resume);
 PG_FUNCTION_INFO_V1(tk_accept_position);
@@ -265,8 +261,8 @@ await_stop(TkPipelineEntry *entry, int32 pipeline_id)
 	ConditionVariableCancelSleep();
 }
 
-static void
-delete_definition(const TkDefinition *d)
+void
+tk_delete_definition(const TkDefinition *d)
 {
 	if (d->publication == NULL)
 		tk_drop_publications(d->pipeline_id);
@@ -281,8 +277,8 @@ delete_definition(const TkDefinition *d)
  * still there, no worker starts for it, and another drop_pipeline() completes
  * the work.
  */
-static void
-remove_pipeline(const TkDefinition *d, int64 generation)
+void
+tk_remove_pipeline(const TkDefinition *d, int64 generation)
 {
 	Privileged	saved;
 
@@ -296,7 +292,7 @@ remove_pipeline(const TkDefinition *d, int64 generation)
 	tk_slot_drop(tk_slot_name(MyDatabaseId, d->pipeline_id));
 	tk_begin_privileged(&saved);
 	tk_delete_state_rows(d->pipeline_id);
-	delete_definition(d);
+	tk_delete_definition(d);
 	tk_end_privileged(&saved);
 	tk_spi_commit();
 
@@ -347,123 +343,19 @@ tk_creation_failed(const TkDefinition *d, MemoryContext context)
 
 		if (generation != 0)
 		{
-			remove_pipeline(d, generation);
+			tk_remove_pipeline(d, generation);
 			error->detail = "The pipeline was not created.";
 		}
 	}
 	ReThrowError(error);
 }
 
-static bool
-is_in_state(int32 pipeline_id, TkPipelineStateKind state)
+bool
+tk_is_in_state(int32 pipeline_id, TkPipelineStateKind state)
 {
 	TkEntryCopy copy = tk_copy_entry(tk_catalog_oid(), pipeline_id);
 
 	return copy.wanted && copy.state == state;
-}
-
-/*
- * Tells whether another server may use the pipeline's progress topic.  A pipeline that doesn't run would not have
- * noticed a copy of this server.  A relay that is cut off from its source doesn't notice its successor either.  The
- * role shows a relay even after drop_relay().
- */
-static bool
-may_run_elsewhere(const TkDefinition *d)
-{
-	return tk_shared == NULL || tk_mode != TK_MODE_SEND || !is_in_state(d->pipeline_id, TK_STATE_RUNNING) ||
-		OidIsValid(get_role_oid("kafka_relay", true));
-}
-
-/*
- * Kafka keeps the topics.  The progress topic isn't deleted here: a copy of this
- * server may run the same pipeline, and would lose its position.
- */
-static void
-tell_of_progress_topic(const TkDefinition *d, const TkState *state, bool elsewhere)
-{
-	if (!state->started || state->progress_topic == NULL)
-		return;
-	ereport(NOTICE,
-			(errmsg("the topics of pipeline \"%s\" stay in Kafka", d->name),
-			 errdetail("Any unsent change is discarded. The progress topic \"%s\" has only the pipeline's position.",
-					   state->progress_topic),
-			 elsewhere ? errhint("Keep that topic if a clone or a new relay may run the pipeline.") :
-			 errhint("Unless another server runs the pipeline, you can delete that topic: "
-					 "kafka-topics.sh --bootstrap-server %s --delete --topic %s",
-					 tk_name_bootstrap_servers(d->server), state->progress_topic)));
-}
-
-/* Removes a pipeline that is marked as "dropping" within this transaction.  The slot goes after the commit. */
-static void
-remove_at_commit(const TkDefinition *d, const TkState *state, int64 generation)
-{
-	Privileged	saved;
-
-	tk_defer_drop(d, generation);
-	tk_begin_privileged(&saved);
-	delete_definition(d);
-	if (!state->exists || tk_shared == NULL)
-		tk_delete_state_rows(d->pipeline_id);	/* there is no worker */
-	tk_end_privileged(&saved);
-}
-
-static void
-begin_drop(FunctionCallInfo fcinfo)
-{
-	tk_check_may_define("drop_pipeline()");
-	PreventCommandIfReadOnly("drop_pipeline()");
-	SPI_connect_ext(tk_is_atomic(fcinfo) ? 0 : SPI_OPT_NONATOMIC);
-}
-
-static void
-drop_pipeline(FunctionCallInfo fcinfo)
-{
-	TkDefinition *d = tk_owned_definition(tk_required_name(fcinfo, 0, "pipeline"));
-	Privileged	saved;
-	TkState		state;
-	int64		generation;
-	bool		at_commit = tk_is_atomic(fcinfo) || tk_shared == NULL;
-	bool		elsewhere;
-
-	if (at_commit)
-		tk_check_no_production(d);
-	tk_lock_production(d->pipeline_id, !at_commit);
-	tk_begin_privileged(&saved);
-	tk_state_load(d, &state);
-	elsewhere = may_run_elsewhere(d);
-	generation = tk_update_definition(d->pipeline_id, "dropping = true, enabled = false", true);
-	tk_end_privileged(&saved);
-	if (at_commit)
-		remove_at_commit(d, &state, generation);
-	else
-	{
-		remove_pipeline(d, generation);
-		tk_unlock_production(d->pipeline_id);
-	}
-	tell_of_progress_topic(d, &state, elsewhere);
-}
-
-/* SQL: CALL kafka.drop_pipeline(pipeline) */
-Datum
-tk_drop_pipeline(PG_FUNCTION_ARGS)
-{
-	begin_drop(fcinfo);
-	drop_pipeline(fcinfo);
-	SPI_finish();
-	PG_RETURN_VOID();
-}
-
-/* SQL: CALL kafka.drop_pipeline_if_exists(pipeline) */
-Datum
-tk_drop_pipeline_if_exists(PG_FUNCTION_ARGS)
-{
-	begin_drop(fcinfo);
-	if (tk_begin_conditional(fcinfo, "kafka.drop_pipeline(name)") == NULL)
-		ereport(NOTICE, (errmsg("pipeline \"%s\" does not exist, skipping", NameStr(*PG_GETARG_NAME(0)))));
-	else
-		drop_pipeline(fcinfo);
-	SPI_finish();
-	PG_RETURN_VOID();
 }
 
 /* In development there is no worker to pause or resume.  Returns true after the checks that the call would make. */
@@ -597,7 +489,7 @@ tk_resume(PG_FUNCTION_ARGS)
 	if (is_idle_request(fcinfo, "resume()"))
 		PG_RETURN_VOID();
 	d = tk_begin_request(fcinfo, "resume()", true);
-	if (d->enabled && is_in_state(d->pipeline_id, TK_STATE_RUNNING))
+	if (d->enabled && tk_is_in_state(d->pipeline_id, TK_STATE_RUNNING))
 	{
 		ereport(NOTICE, (errmsg("pipeline \"%s\" is running already", d->name)));
 		SPI_finish();
@@ -716,7 +608,7 @@ tk_accept_position(PG_FUNCTION_ARGS)
 
 	tk_begin_privileged(&saved);
 	tk_state_load(d, &state);
-	if (!state.exists || (state.sticky_state == NULL && !is_in_state(d->pipeline_id, TK_STATE_RETRYING)))
+	if (!state.exists || (state.sticky_state == NULL && !tk_is_in_state(d->pipeline_id, TK_STATE_RETRYING)))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("pipeline \"%s\" does not ask for a position", d->name),

@@ -22,6 +22,15 @@ extern TkPipelineEntry *tk_request(const TkDefinition *d, int64 generation, bool
 /* Waits until the slot is durable, and for a limited time for Kafka.  Raises an error if the pipeline has stopped. */
 extern void tk_await_start(TkPipelineEntry *entry, const TkDefinition *d);
 
+/* Tells whether the pipeline shall run, and has this state. */
+extern bool tk_is_in_state(int32 pipeline_id, TkPipelineStateKind state);
+
+/* Deletes a pipeline's definition and publications.  Needs a privileged section. */
+extern void tk_delete_definition(const TkDefinition *d);
+
+/* Commits, and removes a pipeline that is marked as "dropping" with this generation, with its worker and slot. */
+extern void tk_remove_pipeline(const TkDefinition *d, int64 generation);
+
 /*
  * To be called in PG_CATCH() after a new pipeline's definition was committed.
  * Removes the pipeline unless its slot is durable.  Then raises the original

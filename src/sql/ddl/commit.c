@@ -88,7 +88,7 @@ work_off_journal(bool preparing)
 		report_sent_columns();
 	tk_judge_predecessors();
 	tk_announce_repairs(tk_send_warning_messages());
-	tk_check_productions(preparing);
+	tk_check_productions();
 	XactReadOnly = read_only;
 }
 

@@ -39,18 +39,15 @@ has_production(Oid catalog, int32 pipeline_id)
 
 /* A drop marks the registry's entry before it releases its lock. */
 static void
-check_not_dropped(const Production *p, bool preparing)
+check_not_dropped(const Production *p)
 {
 	TkEntryCopy copy;
 	LOCKTAG		tag;
 
 	if (p->kept)
 		return;
-	if (preparing)
-	{
-		set_lock_tag(&tag, p->catalog, p->pipeline_id);
-		(void) LockAcquire(&tag, ShareLock, false, false);
-	}
+	set_lock_tag(&tag, p->catalog, p->pipeline_id);
+	(void) LockAcquire(&tag, ShareLock, false, false);
 	copy = tk_copy_entry(p->catalog, p->pipeline_id);
 	if (copy.entry == NULL || copy.gone)
 		ereport(ERROR,
@@ -62,12 +59,12 @@ check_not_dropped(const Production *p, bool preparing)
 }
 
 void
-tk_check_productions(bool preparing)
+tk_check_productions(void)
 {
 	ListCell   *lc;
 
 	foreach(lc, tk_list_notes(TK_NOTE_PRODUCTION))
-		check_not_dropped(((const TkNote *) lfirst(lc))->payload, preparing);
+		check_not_dropped(((const TkNote *) lfirst(lc))->payload);
 }
 
 void
@@ -95,7 +92,7 @@ tk_check_no_production(const TkDefinition *d)
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("cannot drop pipeline \"%s\" in a transaction that has called produce() for it", d->name),
 				 errdetail("The records would be lost."),
-				 errhint("Commit, SELECT kafka.wait_for(pipeline => '%s'), and then drop the pipeline.", d->name)));
+				 errhint("Commit, and then drop the pipeline.")));
 }
 
 void

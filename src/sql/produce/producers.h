@@ -3,8 +3,8 @@
  *	  Transactions that have called produce(), and the drop of their pipeline.
  *
  * A message names its pipeline by id, so nobody sends it if that pipeline is dropped before the transaction commits.
- * Such a transaction fails at its commit.  A prepared one can't fail any more, so it holds a lock for which the drop
- * waits.  What commits before the drop has ended is part of the pipeline's backlog, like any other change.
+ * So such a transaction takes a lock at its commit or PREPARE, which the drop takes exclusively.  If the transaction
+ * has the lock first, the drop waits for it and then for Kafka.  Otherwise the transaction fails, unless the drop does.
  */
 #ifndef TK_PRODUCERS_H
 #define TK_PRODUCERS_H
@@ -20,13 +20,13 @@ extern void tk_note_production(Oid catalog, int32 pipeline_id, const char *name)
 extern void tk_check_no_production(const TkDefinition *d);
 
 /*
- * Waits for the prepared transactions that have records for the pipeline, and makes others wait at their PREPARE.
+ * Waits for the committing and prepared transactions that have records for the pipeline, and makes others wait.
  * session: the lock outlasts commits, until the second function or an error releases it.
  */
 extern void tk_lock_production(int32 pipeline_id, bool session);
 extern void tk_unlock_production(int32 pipeline_id);
 
 /* Before the commit or PREPARE: raises an error if a pipeline for which it has produced was dropped. */
-extern void tk_check_productions(bool preparing);
+extern void tk_check_productions(void);
 
 #endif							/* TK_PRODUCERS_H */
