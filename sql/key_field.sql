@@ -70,7 +70,7 @@ SELECT kafka.set_table('regress_tag', 'lone',
 -- Two tables get the same value only if that is meant.
 SELECT kafka.alter_pipeline('regress_tag', pg_temp.rule('{"key_field": "t", "key_value": "all"}'));
 SELECT kafka.alter_pipeline('regress_tag', pg_temp.rule('{"key_field": "t", "key_value": "all", "shared": true}'));
-CALL kafka.drop_pipeline('regress_tag');
+CALL kafka.drop_pipeline('regress_tag', force => true);
 
 -- Different names can give the same value. A publication may get such a table at any time.
 CREATE PUBLICATION regress_tag FOR ALL TABLES;

@@ -108,7 +108,7 @@ BEGIN
 EXCEPTION WHEN insufficient_privilege THEN
 	RAISE WARNING 'refused: %', SQLSTATE;
 END $$;
-CALL kafka.drop_pipeline('regress_own');
+CALL kafka.drop_pipeline('regress_own', force => true);
 RESET ROLE;
 
 SELECT pipeline FROM kafka.pipelines;

@@ -164,7 +164,7 @@ SELECT found FROM kafka.check('kafka', 'regress_other', '{log}',
 
 -- The settings go with the pipeline, unless a publication needs them.
 CREATE PUBLICATION regress_identities FOR TABLE indexed;
-CALL kafka.drop_pipeline('regress_identities');
+CALL kafka.drop_pipeline('regress_identities', force => true);
 SELECT * FROM pg_temp.identities('elsewhere', 'unfit', 'people', 'indexed', 't');
 SELECT count(*) FROM kafka.replica_identity;
 

@@ -74,7 +74,7 @@ SELECT count(*) FROM kafka.stat_progress_verify;
 CALL kafka.pause('regress_some');
 CALL kafka.resync_where('regress_some', 't', 'true');
 SET client_min_messages = warning;
-CALL kafka.drop_pipeline('regress_some');
+CALL kafka.drop_pipeline('regress_some', force => true);
 
 -- In development the condition is only checked.
 \set VERBOSITY sqlstate

@@ -90,7 +90,7 @@ SELECT kafka.set_table('regress_named', 'named.orders', '{"columns": ["id", "not
 SELECT kafka.set_table('regress_named', 'named.orders', '{"columns": ["id"]}');
 SELECT "table", columns FROM kafka.pipeline_tables ORDER BY topic COLLATE "C";
 
-CALL kafka.drop_pipeline('regress_named');
+CALL kafka.drop_pipeline('regress_named', force => true);
 DROP PUBLICATION regress_named;
 DROP SCHEMA named CASCADE;
 DROP SERVER kafka;

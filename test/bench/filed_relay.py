@@ -18,4 +18,4 @@ def filed_relay(receiver: Receiver, pipeline: str, **options: str) -> Iterator[N
         try:
             yield
         finally:
-            receiver.sql("relay", f"CALL kafka.drop_pipeline('{pipeline}')")
+            receiver.sql("relay", f"CALL kafka.drop_pipeline('{pipeline}', force => true)")

@@ -44,7 +44,7 @@ class Ours:
     def send(self, name, table, publication, for_latency):
         sql(f"CALL kafka.resume('{name}')")
         yield lambda: [worker_pid(name)]
-        sql(f"CALL kafka.drop_pipeline('{name}')")
+        sql(f"CALL kafka.drop_pipeline('{name}', force => true)")
 
     def close(self):
         pass

@@ -43,7 +43,7 @@ def create_pipeline(name, what="publication => 'p'", server="kafka", **options):
 
 def drop_pipeline(name):
     """Drops the pipeline and deletes the topics of its tables."""
-    sql(f"CALL kafka.drop_pipeline('{name}')")
+    sql(f"CALL kafka.drop_pipeline('{name}', force => true)")
     kafka("delete", name + ".")
 
 

@@ -100,7 +100,7 @@ class Receiver:
                 yield
             finally:
                 if pipeline:
-                    self.sql("relay", f"CALL kafka.drop_pipeline('{pipeline}')")
+                    self.sql("relay", f"CALL kafka.drop_pipeline('{pipeline}', force => true)")
                 self.sql("relay", "CALL kafka.drop_relay('bench')")
 
     @contextlib.contextmanager

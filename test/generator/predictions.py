@@ -168,7 +168,7 @@ class Trial:
             self.compare_running(identities)
 
     def clean_up(self):
-        self.admin.query(f"CALL kafka.drop_pipeline_if_exists('{self.name}')")
+        self.admin.query(f"CALL kafka.drop_pipeline_if_exists('{self.name}', force => true)")
         self.admin.query("DROP PUBLICATION IF EXISTS theirs; DROP SCHEMA s CASCADE")
 
     def describe(self):

@@ -435,7 +435,7 @@ class Round:
 
     def drop_pipelines(self):
         for name, in self.main.query("SELECT pipeline FROM kafka.pipelines"):
-            self.main.query(f"CALL kafka.drop_pipeline({literal(name)})")
+            self.main.query(f"CALL kafka.drop_pipeline({literal(name)}, force => true)")
 
     def roll_back_prepared(self):
         for name, in self.main.query("SELECT gid FROM pg_prepared_xacts"):

@@ -33,7 +33,7 @@ sub count_partitions
 	return [ map { $found{"$name.public.$_"} // 0 } @tables ];
 }
 
-sub drop { my ($name) = @_; return query($node, "CALL kafka.drop_pipeline('$name')"); }
+sub drop { my ($name) = @_; return query($node, "CALL kafka.drop_pipeline('$name', force => true)"); }
 
 create_server($node, broker => $proxy->address);
 query($node, join '', map { "CREATE TABLE $_ (id int PRIMARY KEY);" } @tables);

@@ -88,12 +88,12 @@ sub check_pipelines
 	{
 		create_pipeline($node, "${name}_$case", tables => ['keyed'], options => $cases{$case}[0]);
 		is(retention_of("${name}_$case.public.keyed"), $cases{$case}[1], "$name: the topic of pipeline $case");
-		query($node, "CALL kafka.drop_pipeline('${name}_$case')");
+		query($node, "CALL kafka.drop_pipeline('${name}_$case', force => true)");
 	}
 	create_topic("${name}_old.public.keyed");
 	create_pipeline($node, "${name}_old", tables => ['keyed']);
 	is(retention_of("${name}_old.public.keyed"), $PASSES, "$name: a topic that exists stays as it is");
-	query($node, "CALL kafka.drop_pipeline('${name}_old')");
+	query($node, "CALL kafka.drop_pipeline('${name}_old', force => true)");
 	return;
 }
 

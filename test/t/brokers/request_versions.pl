@@ -73,7 +73,7 @@ abort_foreign(broker(), 'request_versions');
 is_sent('versions', [ 0 .. $steps + 1 ]);
 is(logged($node, qr/ERROR|can't ask/),                  0, 'no start has failed');
 is(query($node, 'SELECT count(*) FROM kafka.warnings'), 0, 'no answer has looked like a changed topic');
-query($node, q(CALL kafka.drop_pipeline('versions')));
+query($node, q(CALL kafka.drop_pipeline('versions', force => true)));
 $proxy->limit_ours;
 
 #

@@ -43,7 +43,7 @@ sub send_table
 
 	table_pipeline($node, $name, broker => $broker, %o);
 	my @found = map { describe_topic($_) } "$name.public.$name", pipeline_field($node, $name, 'progress_topic');
-	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 	return wantarray ? @found : $found[0];
 }
 
@@ -82,7 +82,7 @@ table_pipeline($node, 'cheated', broker => $broker, server => 'proxied');
 becomes($node, q(SELECT kind, reason FROM kafka.warnings WHERE pipeline = 'cheated'),
 	qr/^topic_expires\|Kafka has created topic "cheated.public.cheated" with other settings/,
 	'a retention that is capped only at the creation gives a warning');
-query($node, q(CALL kafka.drop_pipeline('cheated')));
+query($node, q(CALL kafka.drop_pipeline('cheated', force => true)));
 
 # Three brokers
 my @others = map { join_broker($first, $_, @settings) } 2, 3;

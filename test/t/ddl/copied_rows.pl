@@ -126,7 +126,7 @@ SQL
 	is(clear_columns($sql), $columns, "$name: the WARNING");
 	is(has_kind('copies_all', $table, 'unmasked_copy'), $stored, '... and kafka.warnings');
 }
-query($node, q(CALL kafka.drop_pipeline('copies_all')));
+query($node, q(CALL kafka.drop_pipeline('copies_all', force => true)));
 
 #
 # The pipeline's own publications

@@ -50,7 +50,7 @@ sub both_ways
 		}
 		all_sent($node, $p);
 		is(state($node, $p), 'running', "$p runs");
-		query($node, "CALL kafka.drop_pipeline('$p')");
+		query($node, "CALL kafka.drop_pipeline('$p', force => true)");
 
 		# A later pipeline for all tables would copy these too.
 		query($node, "SET client_min_messages = warning; DROP PUBLICATION IF EXISTS $p; DROP SCHEMA $p CASCADE");
@@ -510,7 +510,7 @@ query($node, q(CALL kafka.resume('everything')));
 all_sent($node, 'everything');
 records_are('everything.shop.p_q', \&shown, [ map { "{\"id\":$_} {\"id\":$_}" } 1, 2, 3 ], 'a topic goes from one table to another with the names');
 records_are('everything.shop.pq', \&shown, ['{"id":2} {"id":2}'], '… and each row to that of its time');
-query($node, q(CALL kafka.drop_pipeline('everything')));
+query($node, q(CALL kafka.drop_pipeline('everything', force => true)));
 
 # a topic passes from one table to another, although unread WAL still contains the first table under this name
 query($node, 'CREATE TABLE handed (id int PRIMARY KEY); CREATE PUBLICATION handed FOR TABLE handed');
@@ -523,7 +523,7 @@ query($node, q(CALL kafka.resume('handed')));
 all_sent($node, 'handed');
 records_are('handed.public.handed', \&shown, [ map { "{\"id\":$_} {\"id\":$_}" } 1, 2 ], 'a topic that set_table has given to another table');
 records_are('handed.public.handed_old', \&shown, ['{"id":3} {"id":3}'], '… after a RENAME of the first');
-query($node, q(CALL kafka.drop_pipeline('handed')));
+query($node, q(CALL kafka.drop_pipeline('handed', force => true)));
 
 # topics that the pipeline writes itself
 query($node, 'CREATE TABLE reserved (id int PRIMARY KEY)');
@@ -534,13 +534,13 @@ fails_with($node, q(SELECT kafka.set_table('reserved', 'reserved', '{"topic": "r
 query($node, q(SELECT kafka.alter_pipeline('reserved', '{"transaction_metadata": null}'); SELECT kafka.set_table('reserved', 'reserved', '{"topic": "reserved.transaction"}')));
 fails_with($node, q(SELECT kafka.alter_pipeline('reserved', '{"transaction_metadata": true}')), qr/can't have the topic "reserved\.transaction"/,
 	'… in either order');
-query($node, q(CALL kafka.drop_pipeline('reserved')));
+query($node, q(CALL kafka.drop_pipeline('reserved', force => true)));
 
 # a new table whose topic Kafka would refuse, because another topic's name is too similar
 query($node, 'CREATE TABLE dot_ted (id int PRIMARY KEY)');
 fails_with($node, q(CALL kafka.create_pipeline('x', 'kafka', tables => '{dot_ted}', options => '{"progress_topic": "x.public.dot.ted"}')),
 	qr/"x\.public\.dot_ted" is the progress topic/, 'a progress topic is no table\'s, however it is dotted');
-query($node, q(CALL kafka.drop_pipeline('x')));
+query($node, q(CALL kafka.drop_pipeline('x', force => true)));
 query($node, 'CREATE PUBLICATION dots FOR TABLE dot_ted');
 create_pipeline($node, 'dots', publication => 'dots', options => { %changes_only, envelope => 'plain', topic_partitions => 1 });
 query($node, 'INSERT INTO dot_ted VALUES (1)');
@@ -550,7 +550,7 @@ is_stopped($node, 'dots', 'failed', 'topic "dots\.public\.dot\.ted" can\'t exist
 query($node, q(SELECT kafka.set_table('dots', '"dot.ted"', '{"topic": "dots.public.dot_ted"}'); CALL kafka.resume('dots')));
 all_sent($node, 'dots');
 records_are('dots.public.dot_ted', \&shown, [ map { "{\"id\":$_} {\"id\":$_}" } 1, 2 ], '… it may continue with the topic of the first table');
-query($node, q(CALL kafka.drop_pipeline('dots')));
+query($node, q(CALL kafka.drop_pipeline('dots', force => true)));
 
 if ($schema_publications)
 {
@@ -569,7 +569,7 @@ if ($schema_publications)
 	all_sent($node, 'one');
 	records_are('one.one.r_s', \&shown, ['{"id":1} {"id":1}'], '… set_table of the other table does');
 	records_are('one-r-s', \&shown, ['{"id":1} {"id":1}'], '… whose row is in its own topic');
-	query($node, q(CALL kafka.drop_pipeline('one')));
+	query($node, q(CALL kafka.drop_pipeline('one', force => true)));
 }
 
 done_testing();

@@ -63,7 +63,8 @@ unlike(warnings_after('displaced_all', 'BEGIN; ALTER TABLE p DETACH PARTITION pa
 		  . 'ALTER TABLE p ATTACH PARTITION passing FOR VALUES FROM (50) TO (70); COMMIT'),
 	qr/table_gone/, 'a partition that is detached and attached in one transaction has never had a topic');
 is(verify($node, 'displaced_all', 'p'), 'equal: 1 matching', '… and its rows are in that of its root');
-query($node, "CALL kafka.drop_pipeline('displaced_all'); SELECT kafka.dismiss_warnings('displaced_own')");
+query($node, "CALL kafka.drop_pipeline('displaced_all', force => true)");
+query($node, "SELECT kafka.dismiss_warnings('displaced_own')");
 
 if ($selects)
 {

@@ -200,7 +200,7 @@ subtest 'a schema is renamed beside other transactions' => sub {
 	commit($rename);
 	settle($node, 'schemas');
 	is(operations_of(consume('schemas.s_new.t')), 'r1', '... and that one is sent');
-	query($node, q(CALL kafka.drop_pipeline('schemas')));
+	query($node, q(CALL kafka.drop_pipeline('schemas', force => true)));
 };
 
 # The writer has t2 and then wants t1, which the swap would lock first.
@@ -225,7 +225,7 @@ subtest "schemas are swapped beside a writer, follow $_" => sub {
 	is(tables_of($node, $name), "$live.t1 $live.t2", 'both successors join');
 	is(join(' ', sort split ' ', operations_of(consume("$name.$live.t2"))), 'c1 r2', 'their topic has the rows of both');
 	like($said, qr/$live.t2 has replaced another one/, '... and is warned of a row that had not committed');
-	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 } foreach qw(table name);
 
 subtest 'damaged tables' => sub {

@@ -78,7 +78,7 @@ foreach my $lags (is_check_all() ? (0, 1) : 1)
 	all_sent($node, $p);
 	hold('and after a new start', "$p.${s}_fourth.t3" => [ @{ ids(8, 10) }, { key => 11 }, { key => 12 } ],
 		"$p.${s}_fourth.t4" => [ { key => 13 } ]);
-	query($node, "CALL kafka.drop_pipeline('$p')");
+	query($node, "CALL kafka.drop_pipeline('$p', force => true)");
 }
 
 #
@@ -155,7 +155,7 @@ foreach my $table (sort keys %renamings)
 	my %rows = map { $_->{id} => $_->{v} } map { value($_)->{after} } consume("$table.$name");
 	is(join(' ', map { "$_:$rows{$_}" } sort { $a <=> $b } keys %rows), query($node, "SELECT string_agg(id || ':' || v, ' ' ORDER BY id) FROM $name"),
 		"after $command the new topic gets the whole table");
-	query($node, "CALL kafka.drop_pipeline('$table')");
+	query($node, "CALL kafka.drop_pipeline('$table', force => true)");
 }
 
 #
@@ -183,6 +183,6 @@ query($node, 'INSERT INTO t VALUES (3)', database => 'after');
 is(query($node, q(SELECT kafka.wait_for(timeout => '300s')), database => 'after'), 't', '… but with a paused pipeline it can');
 is_deeply([ values_of('after.id', consume_until('moved.public.t', 3)) ], [ 1, 2, 3 ], '… and all rows arrive, each once');
 is(query($node, 'SELECT uuid FROM kafka.pipelines', database => 'after'), $uuid, '… from the same pipeline');
-query($node, q(CALL kafka.drop_pipeline('moved')), database => 'after');
+query($node, q(CALL kafka.drop_pipeline('moved', force => true)), database => 'after');
 
 done_testing();

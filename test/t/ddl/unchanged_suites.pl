@@ -52,7 +52,7 @@ sub check_suite
 	check_results($node, $suite, \&without_ours, %known);
 	settle($node, $database, database => $database);
 	is(state_between_starts($node, $database, database => $database), 'running', "$database: the pipeline has sent everything");
-	query($node, "CALL kafka.drop_pipeline('$database')", database => $database);
+	query($node, "CALL kafka.drop_pipeline('$database', force => true)", database => $database);
 	return;
 }
 

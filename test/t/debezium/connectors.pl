@@ -171,7 +171,7 @@ sub clean_up
 	note "stopping the connector: $@" if !eval { $worker->stop; 1 };
 	if (run_sql(q(SELECT to_regclass('kafka.pipelines'))))
 	{
-		run_sql('CALL kafka.drop_pipeline(' . quote($_) . ')')
+		run_sql('CALL kafka.drop_pipeline(' . quote($_) . ', force => true)')
 		  foreach split /\n/, run_sql('SELECT pipeline FROM kafka.pipelines');
 	}
 	query($node, "DROP DATABASE $database WITH (FORCE)");

@@ -75,7 +75,7 @@ foreach my $case (
 			  consume("$name.message") ],
 		[ map { [ $_->{key}, hide_varying($_->{value}), scalar @{ $_->{headers} } ] } @theirs ],
 		"$name has Debezium's keys, values and headers");
-	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 }
 
 # The connector stops after a message, or after the row that has the same position as that message.
@@ -105,7 +105,7 @@ SQL
 		'1 2 3', "a takeover after $limit records leaves each message once");
 	is(join(' ', map { value($_)->{payload}{after}{id} } consume("$name.public.orders")),
 		"${limit}01 ${limit}02", "a takeover after $limit records leaves each row once");
-	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 	query($node, q(SELECT pg_drop_replication_slot('debezium')));
 }
 

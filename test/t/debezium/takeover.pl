@@ -54,7 +54,7 @@ sub takes_over
 	query($node, takeover_call($name, %orders, %options));
 	all_sent($node, $name);
 	is(changes_in("$name.public.orders"), $expected, $why);
-	return query($node, "CALL kafka.drop_pipeline('$name')");
+	return query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 }
 
 subtest 'at the slot' => sub {
@@ -72,7 +72,7 @@ subtest 'at the slot' => sub {
 		'the starting point is no stored option');
 	fails_with($node, q{SELECT kafka.alter_pipeline('to_slot', '{"start_slot": "debezium"}')},
 		qr/the starting point of pipeline "to_slot" can't be changed/, '... and cannot be set later');
-	query($node, q{CALL kafka.drop_pipeline('to_slot')});
+	query($node, q{CALL kafka.drop_pipeline('to_slot', force => true)});
 };
 
 subtest 'an option that decoding reads as it was at the time of a change' => sub {
@@ -81,7 +81,7 @@ subtest 'an option that decoding reads as it was at the time of a change' => sub
 	query($node, takeover_call('to_children', %children));
 	all_sent($node, 'to_children');
 	is(changes_in('to_children.public.stock'), 'c5', 'children holds for a row that is older than the pipeline');
-	query($node, q{CALL kafka.drop_pipeline('to_children')});
+	query($node, q{CALL kafka.drop_pipeline('to_children', force => true)});
 };
 
 subtest 'at an offset' => sub {
@@ -129,7 +129,7 @@ subtest 'transaction_metadata goes on counting' => sub {
 		is(join(' ', values_of('transaction.total_order', @events)), $orders, "$name: the events have their numbers");
 		is(join(' ', map { value($_)->{event_count} // 'BEGIN' } consume("$name.transaction")), '9 BEGIN 1',
 			'... and the transaction gets its END, but no second BEGIN');
-		query($node, "CALL kafka.drop_pipeline('$name')");
+		query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 	}
 };
 
@@ -209,7 +209,7 @@ SQL
 	query($node, "GRANT EXECUTE ON $peek TO PUBLIC; $as_mover");
 	settle($node, 'to_rights');
 	is(state($node, 'to_rights'), 'running', '... and the slot may have any plugin');
-	query($node, q{CALL kafka.drop_pipeline('to_rights'); SELECT pg_drop_replication_slot('recent')});
+	query($node, q{CALL kafka.drop_pipeline('to_rights', force => true); SELECT pg_drop_replication_slot('recent')});
 };
 
 subtest 'crashes before the first checkpoint, and a restore' => sub {
@@ -241,11 +241,11 @@ subtest 'crashes before the first checkpoint, and a restore' => sub {
 
 	my $dump = PostgreSQL::Test::Utils::tempdir() . '/dump';
 	$node->command_ok([ 'pg_dump', '-f', $dump, 'postgres' ], 'a dump');
-	query($node, q{CALL kafka.drop_pipeline('to_crash')});
+	query($node, q{CALL kafka.drop_pipeline('to_crash', force => true)});
 	$node->command_ok([ qw(psql -Xq -v ON_ERROR_STOP=1 -d other -f), $dump ], '... is restored');
 	query($node, q{CALL kafka.resume('to_crash'); INSERT INTO orders VALUES (30)}, database => 'other');
 	settle($node, 'to_crash', database => 'other');
-	query($node, q{CALL kafka.drop_pipeline('to_crash')}, database => 'other');
+	query($node, q{CALL kafka.drop_pipeline('to_crash', force => true)}, database => 'other');
 	is(changes_in('to_crash.public.orders'), after('c5') . ' c30', '... and its pipeline begins as a new one does');
 };
 
@@ -337,7 +337,7 @@ subtest 'DDL since the position that makes a topic differ' => sub {
 	query($node, q{CALL kafka.repair('to_missed', 'm_added')});
 	is(query($node, q{SELECT count(*) FROM kafka.warnings WHERE "table" = 'm_added'::regclass}), 0,
 		'a repair settles such a warning');
-	query($node, q{CALL kafka.drop_pipeline('to_missed'); SELECT pg_drop_replication_slot('recent')});
+	query($node, q{CALL kafka.drop_pipeline('to_missed', force => true); SELECT pg_drop_replication_slot('recent')});
 };
 
 # takeover_decoderbufs.pl has the real connector.
@@ -377,7 +377,7 @@ SQL
 	all_sent($node, 'to_wait');
 	is(changes_in('to_wait.public.events'), 'c3 c5', 'what has committed after the offset is sent, also after a crash');
 	fails_with($node, $give->($offset), qr/can't be changed/, 'a second offset is refused');
-	query($node, q(CALL kafka.drop_pipeline('to_wait')));
+	query($node, q(CALL kafka.drop_pipeline('to_wait', force => true)));
 	query($node, q(SELECT pg_drop_replication_slot('bufs')));
 };
 
@@ -403,7 +403,8 @@ subtest 'a failover before the first checkpoint' => sub {
 	is(changes_in('to_failover.public.orders'), after('c5'), 'the new primary goes on inside the transaction');
 
 	query($standby, q{SELECT pg_create_logical_replication_slot('invalid', 'pgoutput');
-		CALL kafka.drop_pipeline('to_failover'); ALTER SYSTEM SET max_slot_wal_keep_size = 0; SELECT pg_reload_conf()});
+		CALL kafka.drop_pipeline('to_failover', force => true);
+		ALTER SYSTEM SET max_slot_wal_keep_size = 0; SELECT pg_reload_conf()});
 	wait_until {
 		query($standby, q{SELECT pg_logical_emit_message(false, 'filler', ''), pg_switch_wal(); CHECKPOINT});
 		query($standby, q{SELECT wal_status FROM pg_replication_slots WHERE slot_name = 'invalid'}) eq 'lost';

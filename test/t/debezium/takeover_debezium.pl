@@ -141,7 +141,7 @@ SQL
 	wait_until { consume('brief.public.notes') == 1 } 'the snapshot of the connector';
 	like($run_script->('key.converter' => 'JsonConverter', 'key.converter.schemas.enable' => 'false'),
 		qr/1 of 1 keys would have other bytes.*ERROR:  the keys differ/s, 'the script fails if keys would differ');
-	query($node, q{CALL kafka.drop_pipeline('brief')});
+	query($node, q{CALL kafka.drop_pipeline('brief', force => true)});
 	unlike($run_script->(), qr/ERROR/, 'with the same keys it succeeds');
 
 	query($node, 'INSERT INTO notes VALUES (2)');

@@ -168,7 +168,7 @@ SQL
 	  if !$is_relayed && $plugin eq 'decoderbufs';
 	is_deeply([ grep { keys %{ $places->{$_} } > 1 } keys %$places ], [], 'each key keeps its bytes and its partition');
 	like(verify($node, $name, 'orders', @in), qr/^equal/, 'the topic equals the table');
-	query($node, "CALL kafka.drop_pipeline('$name')", @in);
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)", @in);
 	$at_origin->(q(SELECT pg_drop_replication_slot('witness')));
 	$node->stop if $is_relayed;
 	return;

@@ -39,7 +39,7 @@ foreach ([ kc_json => 'json' ], [ kc_avro => 'avro' ])
 	create_pipeline($node, $name, publication => 'dbz', options => { format => $format, scalars => 'debezium',
 		topic_partitions => 4 });
 	settle($node, $name);
-	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 }
 
 sub keys_of

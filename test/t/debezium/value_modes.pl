@@ -316,7 +316,7 @@ is(verify($node, 'vm_c_json', 'typed'), 'incomplete: 10 matching', 'verify() rea
 is(verify($node, 'vm_a_json', 'defaulted'), 'equal: 1 matching', 'a default in the place of NULL is what the table has');
 query($node, 'TRUNCATE by_time');
 is(repair($node, "vm_$_", 'by_time', delete_stale => 1), 'equal: 2 deleted', "$_: repair() deletes keys") foreach qw(a_avro b_json);
-query($node, "CALL kafka.drop_pipeline('vm_$_')") foreach @pipelines;
+query($node, "CALL kafka.drop_pipeline('vm_$_', force => true)") foreach @pipelines;
 
 #
 # DDL, masks and options

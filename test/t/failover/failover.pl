@@ -113,7 +113,7 @@ subtest 'accept_position() that the old primary has carried out is not carried o
 	query($primary, "CALL kafka.accept_position('accepting', '$held')");
 	query($primary, 'INSERT INTO accepting VALUES (3)');
 	is_sent('accepting', [ 1 .. 3 ]);
-	query($primary, q(CALL kafka.drop_pipeline('accepting')));
+	query($primary, q(CALL kafka.drop_pipeline('accepting', force => true)));
 };
 
 subtest 'an asynchronous standby that lacks what Kafka has' => sub {

@@ -94,7 +94,7 @@ subtest 'create_pipeline() waits for an open transaction, and each commit for th
 	query($primary, 'INSERT INTO applied VALUES (1)');
 	is_sent('applied', [ 0, 1 ]);
 	wait_for_state($standby, 'applied', 'standby');
-	query($primary, q(CALL kafka.drop_pipeline('applied')));
+	query($primary, q(CALL kafka.drop_pipeline('applied', force => true)));
 	query($primary, "ALTER SYSTEM RESET $_") foreach qw(synchronous_standby_names synchronous_commit);
 	$primary->reload;
 	wait_until { slots($standby) == 2 } 'the slot to go with its pipeline';
@@ -109,7 +109,7 @@ subtest 'pause, resume and drop on the primary, beside a database that no scout 
 	is(slots($standby), 2, 'a paused pipeline keeps its slot');
 	query($primary, q(CALL kafka.resume('other')));
 	wait_for_state($standby, 'other', 'standby');
-	query($primary, q(CALL kafka.drop_pipeline('other')));
+	query($primary, q(CALL kafka.drop_pipeline('other', force => true)));
 	wait_until { slots($standby) == 1 } 'the slot to go with its pipeline';
 	is(state($standby, 'kept'), 'standby', 'the other one is untouched');
 	query($primary, 'DROP DATABASE closed');

@@ -84,7 +84,7 @@ subtest 'Patroni drops the slot of a paused pipeline' => sub {
 	restart();
 	wait_until { !has_slot($slot) } 'Patroni to drop it';
 	resume_stops($leader, 'paused', 'slot_lost', 'replication slot');
-	query($leader, q(CALL kafka.drop_pipeline('paused')));
+	query($leader, q(CALL kafka.drop_pipeline('paused', force => true)));
 };
 
 ok($cluster->call($leader, PATCH => 'config', { ignore_slots => [ { type => 'logical', plugin => 'pgoutput' } ] }),

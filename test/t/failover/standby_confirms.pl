@@ -67,7 +67,7 @@ $standby->start;
 query($primary, 'INSERT INTO recopied VALUES (2)');
 settle($primary, 'recopied');
 is_deeply([ values_of('after.id', consume('recopied')) ], [ 1, 2 ], '… and then they are');
-query($primary, q(CALL kafka.drop_pipeline('recopied')));
+query($primary, q(CALL kafka.drop_pipeline('recopied', force => true)));
 
 #
 # PostgreSQL or Patroni may copy the slot's position to a standby, so it must not be ahead of the standby's catalog.

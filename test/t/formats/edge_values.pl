@@ -185,7 +185,7 @@ SQL
 	is(verify($node, $pipeline, 'edges'), 'incomplete: ' . @cases . ' matching', '... but not the table of all values');
 	like(query($node, "SELECT reason FROM kafka.verifications WHERE pipeline = '$pipeline' AND result <> 'equal'"),
 		qr/^$dropped rows have values that consumers don't get/, '... and counts the dropped ones');
-	query($node, "CALL kafka.drop_pipeline('$pipeline')");
+	query($node, "CALL kafka.drop_pipeline('$pipeline', force => true)");
 }
 
 $node->stop;

@@ -84,7 +84,8 @@ is(scalar keys %{ $values->{"odd_$_.public.odd"}[0] }, 12, "$_: the same columns
 is_deeply($values->{'scales_avro.public.scales'},
 	[ { id => 1, $scaled ? (a => '9999900', b => '0.00012', c => ['-100']) : () } ],
 	'avro: scales below 0 and above the precision');
-query($node, "CALL kafka.drop_pipeline('$_')") foreach 'scales_avro', map { "odd_$_" } @formats, 'json_schema';
+query($node, "CALL kafka.drop_pipeline('$_', force => true)")
+  foreach 'scales_avro', map { "odd_$_" } @formats, 'json_schema';
 
 #
 # Each value is the English name of its column. All is decoded later, when the table has its last shape.
@@ -183,7 +184,7 @@ is_deeply(
 	read_values($node, 'moved_avro.second')->{'moved_avro.second'},
 	[ { id => 1, __ => 'name', ___2 => 'phone' }, { id => 2, ___2 => 'phone' }, { id => 3, ___2 => 'phone' } ],
 	'a field keeps its column in a new topic');
-query($node, q(CALL kafka.drop_pipeline('moved_avro')));
+query($node, q(CALL kafka.drop_pipeline('moved_avro', force => true)));
 
 #
 # A restore numbers the columns anew.
@@ -200,7 +201,7 @@ $values = read_values($restored, map { "names_$_.public.people" } @formats);
 is_deeply($values->{"names_$_.public.people"}, [ @people, $people[-1] ], "$_: the fields are the same after a restore")
   foreach @formats;
 
-query($restored, q(CALL kafka.drop_pipeline('names_avro')));
+query($restored, q(CALL kafka.drop_pipeline('names_avro', force => true)));
 is(query($restored, q(SELECT string_agg(DISTINCT split_part(topic, '.', 1), ',') FROM kafka.field_name)),
 	'names_protobuf',
 	'the names go with their pipeline');

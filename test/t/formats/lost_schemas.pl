@@ -120,7 +120,7 @@ $registry->skip(200);
 like(summary($node, q(CALL kafka.repair('lost', 'b'))), qr/rows sent: 0.*schema registry/s,
 	'a repair that may register nothing names the registry');
 is(read_bytes('lost.public.b') - $records, 0, '... and sends nothing');
-query($node, q(CALL kafka.drop_pipeline('lost')));
+query($node, q(CALL kafka.drop_pipeline('lost', force => true)));
 wait_until { query($node, 'SELECT count(*) FROM kafka.written_schema') == 0 } 'the schemas to go with their pipeline';
 
 #
@@ -139,7 +139,7 @@ if (is_check_all())
 	wait_until { push @requests, $gate->requests; (grep { $_ eq 'GET /subjects' } @requests) >= 2 } 'two audits';
 	my @lists = grep { $requests[$_] eq 'GET /subjects' } 0 .. $#requests;
 	cmp_ok($lists[1] - $lists[0], '<=', 102, 'a routine audit has a bounded number of requests');
-	query($node, q(CALL kafka.drop_pipeline('many')));
+	query($node, q(CALL kafka.drop_pipeline('many', force => true)));
 }
 
 #
@@ -166,7 +166,7 @@ $session->{run}->finish;
 like($session->{errors}, qr/does not return schema "$key_id"/, 'a session stops writing a lost id');
 $registry->encrypt('marked.transaction-value');
 is_stopped($node, 'marked', 'failed', 'has the rule "seal"');
-query($node, q(CALL kafka.drop_pipeline('marked')));
+query($node, q(CALL kafka.drop_pipeline('marked', force => true)));
 
 #
 # A real registry: a subject is deleted for good, and the format changes.

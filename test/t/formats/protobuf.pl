@@ -125,7 +125,7 @@ foreach my $variant (sort keys %variants)
 		is_deeply(\@got, \@expected, "$variant, $format: as in the format json");
 	}
 }
-$node->safe_psql('postgres', "CALL kafka.drop_pipeline('$_')") foreach map { s/\..*//r } @topics;
+$node->safe_psql('postgres', "CALL kafka.drop_pipeline('$_', force => true)") foreach map { s/\..*//r } @topics;
 
 #
 # A table that changes between its rows, and within a transaction

@@ -140,7 +140,7 @@ is_deeply([ map { value($_)->{after}{at} } consume_until('resynced.public.timed'
 	[ 1577836800000, 1577836800000000 ], 'an automatic repair brings the values in their new unit');
 
 query($node, 'DROP SCHEMA ' . join(', ', map { "c$_" } 0 .. $#cases) . ' CASCADE');
-query($node, "CALL kafka.drop_pipeline('$_')") foreach qw(retyped_readable retyped_debezium resynced);
+query($node, "CALL kafka.drop_pipeline('$_', force => true)") foreach qw(retyped_readable retyped_debezium resynced);
 
 #
 # The casts that give no warning leave the bytes of keys and values as they are, in each format.
@@ -173,7 +173,7 @@ foreach my $pipeline (sort keys %tables_of)
 
 		is_deeply(\@records, [ ($records[0]) x 2 ], "… and $topic gets the same record again");
 	}
-	query($node, "CALL kafka.drop_pipeline('$pipeline')");
+	query($node, "CALL kafka.drop_pipeline('$pipeline', force => true)");
 }
 
 #

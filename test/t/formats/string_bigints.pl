@@ -48,7 +48,7 @@ SQL
 	plant($topic, $records[2], { key => $records[0]{key} });
 	is(repair($node, $name, $name, delete_stale => 1), 'incomplete: 2 matching, 1 repaired, 1 deleted',
 		'... and is repaired');
-	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 }
 
 # Returns the columns of whose types the call warns.
@@ -83,7 +83,7 @@ foreach my $format (qw(avro protobuf), is_check_all() ? 'json_schema' : ())
 	query($node, "CALL kafka.resume('$name')");
 	is(verify($node, $name, 't'), 'equal: 1 matching', '... and goes on with the option set back');
 	is(alter($name, '{"scalars": "debezium"}'), $format eq 'avro' ? '' : 'day', '... other options warn alike');
-	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 }
 
 #

@@ -200,7 +200,7 @@ is_deeply(warned('key_missing'), \@lacking, 'a key that the WAL lacks is a warni
 query($node, 'ALTER TABLE r_pk_1 REPLICA IDENTITY DEFAULT');
 is_deeply(warned('key_not_logged'), [ grep { $_ ne 'pk' } @lacking ],
 	'the warning ends when the partition logs the key');
-query($node, "CALL kafka.drop_pipeline('$_')") foreach @pipelines;
+query($node, "CALL kafka.drop_pipeline('$_', force => true)") foreach @pipelines;
 
 #
 # Partitions that log no old rows

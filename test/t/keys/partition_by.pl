@@ -154,7 +154,7 @@ SQL
 	is_deeply([ map { $_->{key} } $old[2], @new ], [ ($old[0]{key}) x 3 ], '... all with the same key');
 	like($new[0]{value}, qr/$body/, '... and the row has its TOASTed value');
 	is(verify($node, $name, $name), 'equal: 1 matching', '... and the topic is equal');
-	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 }
 
 #

@@ -201,7 +201,8 @@ SQL
 
 	my $writer = $node->background_psql('shop');
 	$writer->query_safe('BEGIN; INSERT INTO whole VALUES (1)');
-	my (undef, undef, $notices) = $node->psql('shop', q(CALL kafka.drop_pipeline('set_identities_shop')));
+	my (undef, undef, $notices) = $node->psql('shop',
+		q(CALL kafka.drop_pipeline('set_identities_shop', force => true)));
 	is(join(' ', $notices =~ /table (\S+) keeps the replica identity/g), 'public.whole',
 		'drop_pipeline() does not wait for a writer, and names the setting that stays');
 	$writer->quit;

@@ -112,7 +112,7 @@ like(
 	'new rules are new topics');
 query($node, q(CALL kafka.resume('routed')));
 is(scalar(my @shard = sent('routed', 'Routed-1.eu.public.shard')), 1, '... for the changes that were not sent');
-query($node, q(CALL kafka.drop_pipeline('routed')));
+query($node, q(CALL kafka.drop_pipeline('routed', force => true)));
 
 #
 # Keys
@@ -156,7 +156,7 @@ foreach my $step (
 query($node, q(SELECT kafka.alter_pipeline('keyed', '{"default_key": null}')), @keys);
 is(key_of('covered') . ' ' . kinds_of($node, 'keyed', 'covered', 'keys'), '{code,a,b} redefined',
 	'a new default key is a warning');
-query($node, q(CALL kafka.drop_pipeline('keyed')), @keys);
+query($node, q(CALL kafka.drop_pipeline('keyed', force => true)), @keys);
 
 #
 # Partitions in the pipeline's own publications

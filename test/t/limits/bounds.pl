@@ -210,7 +210,7 @@ foreach my $kind ([ 'large', "$rows rows" ], [ 'nested', '50 subtransactions of 
 	$log->read_on;
 	is($log->transactions, 2, '... and the next changes are in another one');
 	undisturbed($name);
-	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 	query($node, "DROP TABLE $name");
 }
 
@@ -261,7 +261,7 @@ foreach my $kind ([ 'large', "$rows rows" ], [ 'nested', '50 subtransactions of 
 	}
 	undisturbed('slow');
 	$proxy->slow_down(0);
-	query($node, q{CALL kafka.drop_pipeline('slow')});
+	query($node, q{CALL kafka.drop_pipeline('slow', force => true)});
 }
 
 #
@@ -327,7 +327,7 @@ foreach my $kind ([ 'large', "$rows rows" ], [ 'nested', '50 subtransactions of 
 	my $after = peak_during('value', q{INSERT INTO value VALUES (5, 'small')}, awaiting_all('value'));
 	cmp_ok($after, '<=', $bound, sprintf '%s: %.0f MB of private memory afterwards', $what, $after);
 	diag(sprintf '%s: %.0f MB of private memory afterwards', $what, $after);
-	query($node, q{CALL kafka.drop_pipeline('value')});
+	query($node, q{CALL kafka.drop_pipeline('value', force => true)});
 }
 
 #
@@ -376,7 +376,7 @@ foreach my $kind ([ 'large', "$rows rows" ], [ 'nested', '50 subtransactions of 
 	  query($node, join(' UNION ALL ', map { "SELECT 'many_$_', id FROM many_$_" } 1 .. $n) . ' ORDER BY 2');
 	is_deeply(\%seen, \%want, "$n tables: all rows, each once, in order");
 	undisturbed('many');
-	query($node, q{CALL kafka.drop_pipeline('many')});
+	query($node, q{CALL kafka.drop_pipeline('many', force => true)});
 }
 
 #

@@ -64,7 +64,7 @@ is($after, $before, 'a look for tables leaves nothing in the memory that lasts')
 
 # From here on a pipeline has its own publications, because the copy of a user's publication waits for all open transactions,
 # also for the one that locks a table.
-query($node, q(CALL kafka.drop_pipeline('idle_memory'); CREATE TABLE bad (id int, t text)), database => 'idle');
+query($node, q(CALL kafka.drop_pipeline('idle_memory', force => true); CREATE TABLE bad (id int, t text)), database => 'idle');
 create_pipeline($node, 'copy_memory', tables => [ 'bad', map { "t$_" } 1 .. 100 ], database => 'idle',
 	options => { operations => ['insert'], topic_partitions => 1, undeliverable => 'dead_letter' });
 

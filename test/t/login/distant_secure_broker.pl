@@ -47,6 +47,6 @@ is_sent('far', [ 1 .. 4 ], broker => $locked->address);
 
 query($node, q(CALL kafka.pause('far')));
 is(state($node, 'far'), 'stopped', 'the pipeline can be paused');
-query($node, q(CALL kafka.drop_pipeline('far')));
+query($node, q(CALL kafka.drop_pipeline('far', force => true)));
 is(query($node, 'SELECT count(*) FROM pg_replication_slots'), 0, '... and dropped');
 done_testing;

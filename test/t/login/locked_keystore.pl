@@ -24,7 +24,7 @@ is(query($node, 'SELECT DISTINCT pipeline FROM kafka.kafka_transactions'), 'keys
 	'our own connections use a PKCS#12 key store, and bootstrap.servers with a newline');
 $locked->is_redriven($node, 'keystore', 'INSERT INTO keystore VALUES (2)');
 is_sent('keystore', [ 1, 2 ], broker => $locked->address);
-query($node, q(CALL kafka.drop_pipeline('keystore')));
+query($node, q(CALL kafka.drop_pipeline('keystore', force => true)));
 
 # The broker's certificate has the name "localhost", but no address.
 my $brokers = q(SELECT state, found FROM kafka.check('kafka') WHERE item = 'Kafka');

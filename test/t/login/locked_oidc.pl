@@ -97,7 +97,7 @@ query($node, q(ALTER USER MAPPING FOR CURRENT_USER SERVER kafka OPTIONS (SET "sa
 like(query($node, q(SELECT state, found FROM kafka.check('kafka') WHERE item = 'Kafka')),
 	qr/^missing\|.*HTTP status 401: invalid_client: The secret has expired/, "kafka.check() shows the provider's error");
 wait_until { pipeline_field($node, 'oidc', 'reason') =~ /invalid_client/ } "the provider's error in kafka.pipelines";
-query($node, q(CALL kafka.drop_pipeline('oidc')));
+query($node, q(CALL kafka.drop_pipeline('oidc', force => true)));
 
 # Returns what kafka.check() says about the brokers of a new server with these properties.
 sub check_with

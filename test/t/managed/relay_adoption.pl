@@ -199,7 +199,8 @@ is(logged($relay, qr/has records already/), 0, '... and the log takes no topic f
 my @lsns = map { value($_)->{source}{lsn} } consume('ra.public.stored');
 is_deeply(\@lsns, [ sort { $a <=> $b } @lsns ], 'source.lsn has not gone back');
 unlike(try_sql($old, q(CALL kafka.drop_pipeline('ra'); CALL kafka.drop_relay('ra');
-	CALL kafka.drop_pipeline('ra_other'))), qr/ERROR|--delete/, "no hint deletes the successor's progress topics");
+	CALL kafka.drop_pipeline('ra_other', force => true))), qr/ERROR|--delete/,
+	"no hint deletes the successor's progress topics");
 
 # With "confirm": "disk" the slot passes what Kafka lacks, but not what an awaited standby lacks.
 query($relay, q(SELECT kafka.dismiss_warnings('ra')));

@@ -38,7 +38,7 @@ sub adopt
 
 sub start_over
 {
-	query($staging, $_) foreach q(CALL kafka.drop_pipeline('rc')), q(CALL kafka.drop_relay('rc'));
+	query($staging, $_) foreach q(CALL kafka.drop_pipeline('rc', force => true)), q(CALL kafka.drop_relay('rc'));
 	return;
 }
 

@@ -149,7 +149,7 @@ $refusal = await_refusal('passing');
 at_source('REINDEX TABLE stored; REINDEX TABLE nested');
 follow_hint($refusal);
 is(count_keys('co2.public.passing'), 1000, 'a snapshot that has met a wrong order begins anew after REINDEX');
-query($relay, q(CALL kafka.drop_pipeline('co2')));
+query($relay, q(CALL kafka.drop_pipeline('co2', force => true)));
 
 # An index that lacks a row shows no wrong order.
 my $set_ready = q(UPDATE pg_index SET indisready = %s WHERE indrelid IN ('passing'::regclass, 'stored'::regclass));

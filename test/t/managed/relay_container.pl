@@ -172,7 +172,7 @@ ALTER ROLE app NOSUPERUSER
 SQL
 	like(run_script(['apply'], @owned, RELAY_NAME => 'boxed_theirs'), qr/^3: ERROR:  pipeline "boxed_theirs" belongs/,
 		'its pipeline is refused');
-	$run->(q(CALL kafka.drop_pipeline('boxed_theirs')));
+	$run->(q(CALL kafka.drop_pipeline('boxed_theirs', force => true)));
 
 	like(run_script(['apply'], @owned), qr/^0: .*agree with the variables/s, 'its code and settings have no effect')
 	  or return;

@@ -62,7 +62,7 @@ relay_becomes($second, qr/^failed\|another relay of this name has the slot\|.*dr
 	'the second relay gives way when the first one comes back');
 wait_until { list_states() eq 'new open' } 'the first relay to send';
 is(pipeline_field($first, 'df', 'state'), 'running', 'the first relay goes on by itself');
-query($second, q(CALL kafka.drop_pipeline('df'); CALL kafka.drop_relay('df')));
+query($second, q(CALL kafka.drop_pipeline('df', force => true); CALL kafka.drop_relay('df')));
 relay_becomes($first, qr/^running\|\|/, 'the first relay outlasts the second one');
 
 # Only the relay's disk and the source's slot have the two updates when the relay is lost.

@@ -274,7 +274,7 @@ query($relay,  q(CALL kafka.resync_relay('rp')));
 has_copies($relay, $source, 'a new slot needs no administrator', '^public');
 is(count_copies(), $copies, 'none of these steps has copied a table');
 
-query($relay, q(CALL kafka.drop_pipeline('rp')));
+query($relay, q(CALL kafka.drop_pipeline('rp', force => true)));
 my ($removal) = try_sql($relay, q(CALL kafka.drop_relay('rp'))) =~ /WARNING: +only the administrator.*database: (.*)/s;
 is(list_leftovers($source), "kafka_relay_rp\nkafka_relay_rp_ddl\nkafka_relay_rp_pre\nkafka_relay_rp_sql",
 	'the role drops the slot and the publications');

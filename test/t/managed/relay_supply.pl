@@ -70,7 +70,7 @@ catch_up($relay);
 # If the read has met its time limit, the next one also finds the new row.
 like(list_held('sy_held.public.held'), qr/^c 3 3 new, r 1 2 doc1, (r 3 3 new, )?r 4 0 doc4$/,
 	'a snapshot has no outdated row');
-query($relay, q(CALL kafka.drop_pipeline('sy_held')));
+query($relay, q(CALL kafka.drop_pipeline('sy_held', force => true)));
 
 # Only the source knows that the ids are unique.
 hold_at('relay-supply-held', sub {
@@ -84,7 +84,7 @@ set_failpoint($relay, '');
 catch_up($relay);
 is(join(' ', sort map { $_->{payload} =~ tr/"//dr } consume('outbox.event.sy_held')), '1 2 3',
 	'the snapshot of an outbox without a primary key leaves out a streamed event');
-query($relay, q(CALL kafka.drop_pipeline('sy_events')));
+query($relay, q(CALL kafka.drop_pipeline('sy_events', force => true)));
 
 create_pipeline($relay, 'sy_new', options => { include => 'public.(held|deferred)', topic_partitions => 1,
 	snapshot => 'none', toast => 'placeholder' });
@@ -98,7 +98,7 @@ set_failpoint($relay, '');
 catch_up($relay);
 is(list_held('sy_new.public.held'), 'u 4 5 __de, c 7 2 __de, u 7 8 __de, r 7 8 doc1',
 	'the whole row follows only if the pipeline would fetch its TOASTed value');
-query($relay, q(CALL kafka.drop_pipeline('sy_new')));
+query($relay, q(CALL kafka.drop_pipeline('sy_new', force => true)));
 
 append_to_file($script, <<"SQL");
 \\set a random(2, $rows)

@@ -214,7 +214,7 @@ my $sent = q(SELECT pipeline, "table", mask FROM kafka.pipeline_tables
 	WHERE "table"::text ~ '_' ORDER BY 1, "table"::text);
 
 $relay->command_ok([ 'pg_dump', '-Fc', '-f', $dump, 'direct' ], 'a dump with tables that their rules do not fit');
-query($relay, "CALL kafka.drop_pipeline('later_$_')", %in) foreach qw(own all);
+query($relay, "CALL kafka.drop_pipeline('later_$_', force => true)", %in) foreach qw(own all);
 $relay->command_ok([ 'pg_restore', '--exit-on-error', '-d', 'restored', $dump ], 'the dump restores');
 %in = (database => 'restored');
 query($relay, 'CREATE TABLE new_pay (id int PRIMARY KEY, card text)', %in);

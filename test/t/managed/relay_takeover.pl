@@ -94,7 +94,7 @@ my $plain = query($relay, q(SET ROLE deputy; SELECT kafka.from_debezium('{"topic
 	"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput"}', 'kafka')));
 like($plain, qr/create_pipeline/, 'another role than a superuser gets a translation for the copies');
 unlike($plain, qr/start_slot|continue_source/, "... which has not used the relay's login");
-query($relay, q(CALL kafka.drop_pipeline('heir_dropped')));
+query($relay, q(CALL kafka.drop_pipeline('heir_dropped', force => true)));
 is(query($relay, 'SELECT count(*) FROM pg_replication_slots'), 0, 'a pipeline that waits can be dropped');
 query($source, 'INSERT INTO orders VALUES (2)');
 create('heir', start_slot => 'debezium', topic_partitions => 1, metadata_headers => JSON::PP::true,

@@ -50,7 +50,7 @@ like(try_sql($relay, "$create, " . $options =~ s/}/, "store": true}/r . ')'),
 	"create_relay() says what the relay can't do");
 relay_becomes($relay, qr/^running\|\|/, '... and the relay is running');
 
-query($by_hand, $_) foreach q(CALL kafka.drop_pipeline('rn')), 'DROP SUBSCRIPTION relay';
+query($by_hand, $_) foreach q(CALL kafka.drop_pipeline('rn', force => true)), 'DROP SUBSCRIPTION relay';
 $by_hand->stop;
 migrate('DROP PUBLICATION relay; DELETE FROM notes WHERE id = 3');
 catch_up($relay);

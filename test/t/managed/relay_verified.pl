@@ -226,7 +226,7 @@ my $as_clerk = q(SET ROLE clerk; CALL kafka.resync_where('vy_clerk', 'large', $$
 like(summary($relay, $as_clerk), qr/large: 1$/, 'a condition runs as the caller');
 like(try_sql($relay, "ALTER TABLE large ENABLE ROW LEVEL SECURITY; $as_clerk"), qr/permission denied to search/,
 	'... who gets around no policy');
-query($relay, q(ALTER TABLE large DISABLE ROW LEVEL SECURITY; CALL kafka.drop_pipeline('vy_clerk')));
+query($relay, q(ALTER TABLE large DISABLE ROW LEVEL SECURITY; CALL kafka.drop_pipeline('vy_clerk', force => true)));
 
 # auto_repair
 query($relay, q(SELECT kafka.alter_pipeline('vy', options => '{"auto_repair": "all"}')));

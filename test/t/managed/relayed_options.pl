@@ -151,7 +151,7 @@ is_deeply([ map { shorten($_->{key}) } consume('ro.public.refilled', from => 4) 
 	'a new key holds for the changes that have its column');
 is_deeply([ map { scalar(() = consume("ro_letters.$_")) } qw(public.refilled dead_letter) ], [ 1, 1 ],
 	'with dead letters the pipeline goes on');
-query($relay, q(CALL kafka.drop_pipeline('ro_letters')));
+query($relay, q(CALL kafka.drop_pipeline('ro_letters', force => true)));
 
 stops_pipeline(
 	'BEGIN; ALTER TABLE rekeyed DROP CONSTRAINT rekeyed_pkey, ADD PRIMARY KEY (n);

@@ -127,7 +127,7 @@ migrate(drop_key('excluded'));
 query($relay, q(CALL kafka.alter_relay('tn', exclude => 'public.excluded')));
 is(list_identities(), 'indexed=n own_full=f own_nothing=n', 'alter_relay ends the loan of a table that it excludes');
 
-query($relay, q(CALL kafka.drop_pipeline('tn')));
+query($relay, q(CALL kafka.drop_pipeline('tn', force => true)));
 $sessions{tenant_1}->('BEGIN;' . drop_key('last'));
 $locker->('ROLLBACK');
 my $removal = background_sql($relay, q(CALL kafka.drop_relay('tn')));

@@ -160,7 +160,7 @@ sub try_cases
 	is(on_relay("SELECT result FROM kafka.verifications WHERE \"table\" = $_->{oid}"), $_->{result},
 		"$_->{name}: the result of verify()")
 	  foreach @chosen;
-	on_relay("CALL kafka.drop_pipeline('$pipeline')");
+	on_relay("CALL kafka.drop_pipeline('$pipeline', force => true)");
 	return;
 }
 
@@ -256,7 +256,7 @@ wait_until { on_relay(q(SELECT count(*) FROM kafka.verifications WHERE pipeline 
 is(list_kinds('auto_jobs'), 'value_missing', 'auto_repair does not settle the warning of values that are lost');
 follow('auto_jobs', 'value_missing', $dismiss);
 is(list_kinds('auto_jobs'), '', 'the hint settles the warning of values that are lost');
-on_relay(q(CALL kafka.drop_pipeline('uh_archive')));
+on_relay(q(CALL kafka.drop_pipeline('uh_archive', force => true)));
 
 #
 # A pipeline whose owner may not use the copies
@@ -269,7 +269,7 @@ follow('auto_notes', 'not_sent', [ qr/On the relay, run GRANT kafka_relay TO cle
 	sub { on_relay('GRANT kafka_relay TO clerk') } ], qr/add_table/);
 await_relay();
 is(scalar(list_changes('uh_clerk.public.auto_notes')), 1, 'the hint lets another role send a copy');
-on_relay("CALL kafka.drop_pipeline('$_')") foreach qw(uh_clerk uh_auto);
+on_relay("CALL kafka.drop_pipeline('$_', force => true)") foreach qw(uh_clerk uh_auto);
 
 #
 # The cases of all kinds

@@ -135,7 +135,7 @@ foreach my $case (sort keys %cases)
 
 		is_deeply([ show_topic("kept_$case.$topic" =~ s/kept/lent/gr) ], \@expected, "$case: $topic");
 	}
-	query($relay, "CALL kafka.drop_pipeline('${_}_$case')") foreach @schemas;
+	query($relay, "CALL kafka.drop_pipeline('${_}_$case', force => true)") foreach @schemas;
 }
 is(query($relay, q(SELECT pg_relation_size('kept.leaf') > 0, pg_relation_size('lent.leaf'))), 't|0',
 	'only one of the schemas is stored');
@@ -196,7 +196,7 @@ ok(list_keys('ur_cancel.public.many') eq join(' ', $sent, 0, 0 .. 20000), 'a res
 is(query($relay, q(SELECT kind FROM kafka.warnings WHERE pipeline = 'ur_cancel')), '', '... and settles the warning');
 
 # Only the broker knows that the first fetched row is too large.
-query($relay, q(CALL kafka.drop_pipeline('ur_skip')));
+query($relay, q(CALL kafka.drop_pipeline('ur_skip', force => true)));
 query($source, q(INSERT INTO docs SELECT 31, string_agg(md5(g::text), '') FROM generate_series(1, 3000) g));
 catch_up($relay);
 KafkaRequest::alter_topic(broker(), 'ur_letter.public.docs', 'max.message.bytes' => 9000) == 0 or die 'no new limit';

@@ -90,7 +90,7 @@ subtest 'a prepared transaction that create_pipeline() waits for' => sub {
 	is($statement, q(ROLLBACK PREPARED 'left'), '... and has its gid and database');
 	query($node, $statement, database => 'other');
 	ok($call->{run}->finish, 'the hint lets the call return');
-	query($node, q(CALL kafka.drop_pipeline('reasons_late')));
+	query($node, q(CALL kafka.drop_pipeline('reasons_late', force => true)));
 };
 
 subtest 'a lock of a prepared transaction' => sub {

@@ -325,7 +325,7 @@ subtest 'a reset, and who may do what' => sub {
 		'0|0|0|0|0|0|0|||||t', 'counting starts again');
 	is(pipelines('checkpoints, transactions, records, bytes, records_per_second'), '0|0|0|0|0', '… in both views');
 	is(pipelines('last_commit_at, last_error, checkpoint_id, sent_until IS NOT NULL'), $facts, 'facts stay');
-	query($node, q{CALL kafka.drop_pipeline('theirs')});
+	query($node, q{CALL kafka.drop_pipeline('theirs', force => true)});
 	query($node, 'DROP OWNED BY owner; DROP ROLE stranger, monitor, owner');
 };
 

@@ -104,7 +104,7 @@ sub list_retired
 	is(retire($node, 20, role => 'NONE'), '', "a superuser retires a partition that is in a user's publication too");
 	is(query($node, q(SELECT count(*) FROM pg_publication_tables WHERE pubname = 'theirs')),
 		0, "the table has left the user's publication");
-	query($node, q(CALL kafka.drop_pipeline('retained_leaves')));
+	query($node, q(CALL kafka.drop_pipeline('retained_leaves', force => true)));
 	is(retire($node, 30, settings => { schema => q('archive') }), '', "a partition moves to a schema that isn't sent");
 	is(list_warnings($node), '', 'no warning claims that this partition has left rows in a topic of its own');
 	$node->stop;

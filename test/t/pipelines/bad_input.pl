@@ -79,7 +79,7 @@ my $poor = new_node('poor', "shared_preload_libraries = ''\nwal_level = minimal\
 query($poor, 'CREATE EXTENSION transactional_kafka; CREATE TABLE t (id int PRIMARY KEY)');
 create_server($poor, broker => closed_port());
 my @calls = (
-	q(CALL kafka.create_pipeline('bad', 'kafka')), q(CALL kafka.drop_pipeline('bad')),
+	q(CALL kafka.create_pipeline('bad', 'kafka')), q(CALL kafka.drop_pipeline('bad', force => true)),
 	q(CALL kafka.pause('bad')), q(CALL kafka.resume('bad')),
 	q(SELECT kafka.alter_pipeline('bad', '{}')), q(SELECT kafka.set_table('bad', 't', '{}')),
 	q(SELECT kafka.checkpoint('bad')), q(SELECT kafka.wait_for()));
@@ -107,7 +107,7 @@ query($poor, q(SELECT pg_drop_replication_slot('taken')));
 my ($made, $warning) = attempt($poor, $calls[0]);
 is($made, 'success', '… once there is a slot the same call makes it');
 like($warning, qr/WARNING:  pipeline "bad" captures changes, but does not send them yet/, '… also without Kafka');
-query($poor, q(CALL kafka.drop_pipeline('bad')));
+query($poor, q(CALL kafka.drop_pipeline('bad', force => true)));
 $poor->stop;
 
 #
@@ -171,7 +171,7 @@ query($node, qq(ALTER SERVER unresolved OPTIONS (SET "bootstrap.servers" '$addre
 query($node, q(CALL kafka.resume('bad_name')));
 is_deeply([ values_of('after.id', consume_until('bad_name.public.t', 1, broker => $address)) ], [1],
 	'a corrected option of the server applies after resume');
-query($node, "CALL kafka.drop_pipeline('$_')") foreach 'bad_name', 'bad_down';
+query($node, "CALL kafka.drop_pipeline('$_', force => true)") foreach 'bad_name', 'bad_down';
 
 #
 # Topics
@@ -179,7 +179,7 @@ query($node, "CALL kafka.drop_pipeline('$_')") foreach 'bad_name', 'bad_down';
 fails($node, q(CALL kafka.create_pipeline('bad_topics', 'kafka', options => '{"create_topics": false}')),
 	qr/pipeline "bad_topics" has stopped \(failed\): topic "pg\.\d+\.\d+\.bad_topics\.\w+\.progress" does not exist.*HINT:  Create the topic.*resume/s,
 	'create_topics => false names the missing progress topic');
-query($node, q(CALL kafka.drop_pipeline('bad_topics')));
+query($node, q(CALL kafka.drop_pipeline('bad_topics', force => true)));
 create_topic('bad_topic.progress', { 'cleanup.policy' => 'compact' });
 fails($node, q(CALL kafka.create_pipeline('bad_topic', 'kafka', tables => '{t}',
 	options => '{"create_topics": false, "progress_topic": "bad_topic.progress", "envelope": "plain"}')),
@@ -193,7 +193,7 @@ create_topic('bad_topic.public.t');
 query($node, q(CALL kafka.resume('bad_topic')));
 is_deeply([ sort map { $_->{payload} } consume_until('bad_topic.public.t', 2) ], [ '{"id":1,"note":"one"}', '{"id":2,"note":"two"}' ],
 	'the pipeline continues after resume, and nothing is lost');
-query($node, q(CALL kafka.drop_pipeline('bad_topic')));
+query($node, q(CALL kafka.drop_pipeline('bad_topic', force => true)));
 
 # a transaction timeout that is longer than the broker allows
 fails($node, q(CALL kafka.create_pipeline('bad_timeout', 'kafka', options => '{"transaction_timeout": "1h"}')),
@@ -202,7 +202,7 @@ query($node, q(SELECT kafka.alter_pipeline('bad_timeout', '{"transaction_timeout
 query($node, q(CALL kafka.resume('bad_timeout')));
 settle($node, 'bad_timeout');
 is(pipeline_field($node, 'bad_timeout', 'state'), 'running', '… heals');
-query($node, q(CALL kafka.drop_pipeline('bad_timeout')));
+query($node, q(CALL kafka.drop_pipeline('bad_timeout', force => true)));
 
 # a record that is larger than the client may send, and one that is larger than the topic accepts
 # The short tier has these in records/sizes.pl and limits/bounds.pl.
@@ -220,7 +220,7 @@ if (is_check_all())
 	query($node, q(CALL kafka.resume('bad_large')));
 	is_deeply([ map { length $_->{payload} } consume_until('bad_large.public.t', 3) ], [ 24, 200018, 23 ],
 		'… nothing is lost or twice once it is allowed');
-	query($node, q(CALL kafka.drop_pipeline('bad_large')));
+	query($node, q(CALL kafka.drop_pipeline('bad_large', force => true)));
 
 	create_topic('bad_limit.public.t', { 'max.message.bytes' => 50000 });
 	query($node, 'DELETE FROM t WHERE id <> 5');
@@ -229,7 +229,7 @@ if (is_check_all())
 	wait_for_state($node, 'bad_limit', 'failed');
 	like(pipeline_field($node, 'bad_limit', "reason || ' ' || hint"), qr/bad_limit\.public\.t.*max\.message\.bytes/s,
 		'the same for a record that the broker refuses as too large');
-	query($node, q(CALL kafka.drop_pipeline('bad_limit')));
+	query($node, q(CALL kafka.drop_pipeline('bad_limit', force => true)));
 }
 
 #
@@ -255,7 +255,7 @@ query($node, 'INSERT INTO t VALUES (101, NULL)');
 is_deeply([ map { $_->{payload} } consume_until('bad_wait.public.t', 2) ], [ map { qq({"id":$_,"note":null}) } 100, 101 ],
 	'… the same call makes it when the transaction is over; its row is an existing one');
 $writer->quit;
-query($node, q(CALL kafka.drop_pipeline('bad_wait')));
+query($node, q(CALL kafka.drop_pipeline('bad_wait', force => true)));
 
 #
 # No secret appears in the log, even with all of librdkafka's debugging.
@@ -270,7 +270,7 @@ my $views = query($node, "SELECT p::text FROM kafka.pipelines p") . query($node,
 like($log->(), qr/librdkafka.*bad_secret/, 'debug lines are in the log');
 unlike($log->(), qr/Open-Sesame/, 'no secret in the log');
 unlike("$message $views", qr/Open-Sesame/, '… nor in messages and views');
-query($node, q(CALL kafka.drop_pipeline('bad_secret')));
+query($node, q(CALL kafka.drop_pipeline('bad_secret', force => true)));
 
 #
 # No free worker process

@@ -77,7 +77,7 @@ foreach my $way (sort keys %bypass)
 			is_stopped($node, $name, 'failed', "^$reason");
 			is(logged($node, qr/ERROR:  pipeline "$name" stops as failed/, $log), 2, "$name: … and not again by a new start of the server");
 		}
-		query($node, "CALL kafka.drop_pipeline('$name')");
+		query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 		nothing_left($name, $id, $slot);
 		query($node, "DROP TABLE $name; DROP PUBLICATION IF EXISTS theirs; DROP SERVER IF EXISTS s; DROP ROLE owner");
 	}
@@ -98,7 +98,7 @@ is(state($node, 'paused'), 'stopped', 'a paused pipeline stays paused');
 resume_stops($node, 'paused', 'failed', 'server "s" was dropped');
 foreach (qw(away paused))
 {
-	query($node, "CALL kafka.drop_pipeline('$_')");
+	query($node, "CALL kafka.drop_pipeline('$_', force => true)");
 	nothing_left($_, @{ $ids{$_} });
 }
 

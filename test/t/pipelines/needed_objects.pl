@@ -138,8 +138,8 @@ $node->safe_psql('restored', q(CALL kafka.pause('ddl_anew')));
 query($node, 'DROP DATABASE restored');
 is(query($node, q(SELECT count(*) FROM pg_replication_slots WHERE database = 'restored')), 0,
 	'DROP DATABASE with a paused pipeline takes its slot along');
-$node->safe_psql('clone', q(CALL kafka.drop_pipeline('ddl_anew')));
+$node->safe_psql('clone', q(CALL kafka.drop_pipeline('ddl_anew', force => true)));
 query($node, 'DROP DATABASE clone');
-query($node, q(CALL kafka.drop_pipeline('ddl_anew')));
+query($node, q(CALL kafka.drop_pipeline('ddl_anew', force => true)));
 
 done_testing();

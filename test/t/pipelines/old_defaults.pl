@@ -71,7 +71,7 @@ SQL
 query($node, 'CREATE TABLE orders (id int PRIMARY KEY); CREATE TABLE swapped (id int PRIMARY KEY)');
 create_pipeline($node, 'aged', tables => [qw(orders swapped)], options => { undeliverable => 'dead_letter' });
 IPC::Run::run([ 'pg_dump', $node->connstr('postgres') ], '>', \my $dump) or die 'pg_dump has failed';
-query($node, q(CALL kafka.drop_pipeline('aged')));
+query($node, q(CALL kafka.drop_pipeline('aged', force => true)));
 
 sub restore
 {
@@ -95,7 +95,7 @@ my %in = restore('untriggered',
 	  . 'ALTER TABLE kafka.pipeline ENABLE TRIGGER ALL;');
 query($node, q(CALL kafka.resume('aged')), %in);
 is_json($stored, $converted, 'resume() converts a pipeline that was restored without triggers', %in);
-query($node, q(CALL kafka.drop_pipeline('aged')), %in);
+query($node, q(CALL kafka.drop_pipeline('aged', force => true)), %in);
 
 %in = restore('earlier', $dump);
 is_json($stored, $converted, 'a restore converts the pipeline of an earlier dump', %in);

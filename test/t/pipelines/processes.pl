@@ -115,7 +115,7 @@ query($node, 'INSERT INTO t VALUES (5000)');
 query($node, "CALL kafka.resume('proc_change')");
 all_sent($node, 'proc_change');
 is((consume('proc_change.public.t', broker => $address))[-1]->{payload}, '{"id":5000}', 'a change while it is paused');
-query($node, "CALL kafka.drop_pipeline('proc_change')");
+query($node, "CALL kafka.drop_pipeline('proc_change', force => true)");
 
 #
 # An idle pipeline lets the server remove WAL that others write. It writes nothing itself, except its position from time
@@ -192,7 +192,7 @@ query($node, q(SELECT kafka.alter_pipeline('proc_sticky', '{"create_topics": nul
 query($node, q(CALL kafka.resume('proc_sticky')));
 is_deeply(payloads('proc_sticky.public.sticky', 1), [ rows(1) ], 'resume ends it, nothing is lost');
 is(query($node, q(SELECT state, reason, hint FROM kafka.pipelines WHERE pipeline = 'proc_sticky')), 'running||', '… and the reason is gone');
-query($node, "CALL kafka.drop_pipeline('$_')") foreach 'proc_sticky', 'proc_cut_off';
+query($node, "CALL kafka.drop_pipeline('$_', force => true)") foreach 'proc_sticky', 'proc_cut_off';
 
 #
 # A fast shutdown works, whatever Kafka does.
@@ -230,7 +230,7 @@ $node->start;
 is(query($node, q(SELECT kafka.wait_for(pipeline => 'proc_long', timeout => '300s'))), 't', 'it is sent');
 my $keys = kcat_read($address, 'proc_long.public.long', format => '%k\n');
 is($keys, join('', map { "{\"id\":$_}\n" } 1 .. $length), '… once');
-query($node, q(CALL kafka.drop_pipeline('proc_long')));
+query($node, q(CALL kafka.drop_pipeline('proc_long', force => true)));
 # The broker is down, with records in flight. The short tier has only the pipeline that is cut off, further up.
 $broker->kill9 if is_check_all();
 query($node, 'INSERT INTO t SELECT generate_series(30000, 30999)');
@@ -286,10 +286,10 @@ query($node, q(SELECT pg_drop_replication_slot('decoder')));
 #
 wait_until { query($node, q(SELECT active FROM pg_replication_slots WHERE database = 'other')) eq 't' } 'a pipeline that has its slot';
 isnt($node->psql('postgres', 'DROP DATABASE other'), 0, 'DROP DATABASE is refused while a pipeline has its slot there');
-query($node, q(CALL kafka.drop_pipeline('proc_other')), database => 'other');
+query($node, q(CALL kafka.drop_pipeline('proc_other', force => true)), database => 'other');
 query($node, 'DROP DATABASE other');
 is(query($node, q(SELECT count(*) FROM pg_replication_slots WHERE database = 'other')), 0, 'DROP DATABASE after drop_pipeline');
-query($node, "CALL kafka.drop_pipeline('$_')") foreach 'proc_shop', 'proc_wait';
+query($node, "CALL kafka.drop_pipeline('$_', force => true)") foreach 'proc_shop', 'proc_wait';
 is(query($node, q(SELECT count(*) FROM pg_replication_slots)), 0, 'no slot is left');
 $node->stop;
 my $log = PostgreSQL::Test::Utils::slurp_file($node->logfile);

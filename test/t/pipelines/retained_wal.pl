@@ -83,7 +83,7 @@ wait_until
 pass('a sticky state says so too');
 forget();
 table_pipeline($node, 'dropped');
-query($node, q{CALL kafka.drop_pipeline('dropped')});
+query($node, q{CALL kafka.drop_pipeline('dropped', force => true)});
 is(logged($node, qr/WARNING.*"dropped"/, $log), 0, 'a dropped pipeline retains none and causes no warning');
 forget();
 $broker->stop;
@@ -141,7 +141,7 @@ wait_until { logged($node, qr/ERROR:  pipeline "cut_off": Kafka failed/, $log) }
 is(warnings_of('\w+'), 0, 'with -1: never');
 
 # After a recovery the sequence starts again, with the next problem.
-query($node, q{CALL kafka.drop_pipeline('failed')});
+query($node, q{CALL kafka.drop_pipeline('failed', force => true)});
 
 sub release_wal
 {
@@ -170,7 +170,7 @@ foreach my $limit (8, 4)
 	set('transactional_kafka.retained_wal_warning', $limit / 2 . 'MB');
 	warning('cut_off');
 }
-query($node, q{CALL kafka.drop_pipeline('paused')});
+query($node, q{CALL kafka.drop_pipeline('paused', force => true)});
 
 #
 # Kafka is down until the server gives up the slot.

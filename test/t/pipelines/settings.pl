@@ -101,7 +101,7 @@ subtest 'settings of the server, the database and the role change nothing' => su
 		$open->quit;
 		ok($call->{run}->finish, "$where: a pipeline can be created") or diag $call->{errors};
 		sends('postgres', { server => 2, database => 3, role => 4 }->{$where}, "$where: records are the same");
-		query($node, "CALL kafka.drop_pipeline('late_$where')");
+		query($node, "CALL kafka.drop_pipeline('late_$where', force => true)");
 		is(logged($node, qr/(?:canceling|terminating) .*due to .*timeout/, $log), 0, "$where: no process of ours met a timeout");
 		query($node, join(";\n", map { my $set = $setter{$where}->($_, ''); $set =~ s/ SET (\w+) = ''/ RESET $1/r } @names));
 	}

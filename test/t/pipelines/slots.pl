@@ -68,9 +68,9 @@ wait_until { my $slots = slots('postgres'); !grep { $slots =~ /\b$_\b/ } $first,
 is(slots('postgres'), join(' ', sort @claimed, @other), 'slots of all definitions, and of others, stay');
 is(query($node, "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'tk_${here}_9006'"), 1, '… a physical one too');
 wait_for_state($node, 'running', 'running');
-query($node, q(CALL kafka.drop_pipeline('dropping')));
+query($node, q(CALL kafka.drop_pipeline('dropping', force => true)));
 is(query($node, q(SELECT count(*) FROM kafka.pipeline WHERE name = 'dropping')), 0, 'a drop_pipeline() that did not end is called again');
-query($node, "CALL kafka.drop_pipeline('$_')") foreach qw(paused failed restored running);
+query($node, "CALL kafka.drop_pipeline('$_', force => true)") foreach qw(paused failed restored running);
 is(slots('postgres'), join(' ', sort @other), '… and each pipeline takes its slot along');
 query($node, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots");
 
@@ -127,7 +127,7 @@ foreach my $case ([ '-1', 1 ], [ '1GB', 0 ])
 	my (undef, undef, $stderr) = $node->psql('postgres', q(CALL kafka.create_pipeline('bounded', 'kafka')));
 	is(scalar(() = $stderr =~ /NOTICE:  the WAL that pipeline "bounded" retains is not limited\nDETAIL:  .*until the disk is full, because max_slot_wal_keep_size is -1\.\nHINT:  Set max_slot_wal_keep_size/g),
 		$notices, "max_slot_wal_keep_size = $limit: create_pipeline() tells " . ($notices ? 'once what it can cost' : 'nothing'));
-	query($node, q(CALL kafka.drop_pipeline('bounded')));
+	query($node, q(CALL kafka.drop_pipeline('bounded', force => true)));
 }
 query($node, 'ALTER SYSTEM RESET max_slot_wal_keep_size; SELECT pg_reload_conf()');
 
@@ -153,7 +153,7 @@ ok(IPC::Run::run([ 'psql', '-Xq', '-v', 'ON_ERROR_STOP=1', '-d', $node->connstr(
   or diag $errors;
 is(query($node, q(SELECT count(*) FROM pg_database WHERE datname = 'closed')), 0, '… is dropped');
 is(query($node, "SELECT count(*) FROM pg_replication_slots WHERE slot_name IN ('$closed', '$orphan')"), 0, '… with its slots');
-query($node, q(CALL kafka.drop_pipeline('crowded_runs')), database => 'crowded');
+query($node, q(CALL kafka.drop_pipeline('crowded_runs', force => true)), database => 'crowded');
 query($node, 'DROP DATABASE crowded');
 
 # Pipelines that were stopped in different ways. Afterwards the server gets as many as it can have at a time, so the
@@ -180,6 +180,6 @@ my $workers = q(SELECT count(*) FROM pg_stat_activity WHERE backend_type LIKE 't
 ok((wait_until { query($node, $workers) eq '0' } 'the end of all workers'), 'no process is left');
 pipeline_in('postgres', "again_$_") foreach 1 .. 8;
 is(query($node, q(SELECT count(*) FROM kafka.pipelines WHERE state = 'running')), 8, 'all places for pipelines are free again');
-query($node, "CALL kafka.drop_pipeline('again_$_')") foreach 1 .. 8;
+query($node, "CALL kafka.drop_pipeline('again_$_', force => true)") foreach 1 .. 8;
 
 done_testing();

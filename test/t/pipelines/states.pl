@@ -78,7 +78,7 @@ wait_until { !worker_pid($node, 'st_whole') } 'the end of the worker';
 kill 'CONT', $launcher;
 settle($node, 'st_whole');
 is_past('st_whole', [ 0, 1, 4, 5, 6 ]);
-query($node, q(CALL kafka.drop_pipeline('st_whole')));
+query($node, q(CALL kafka.drop_pipeline('st_whole', force => true)));
 
 #
 # accept_position() is the last resort for a pipeline that is failed or retrying.
@@ -92,7 +92,7 @@ is($status, 0, 'accept_position() ends failed');
 like($notice, qr/transactions that committed between .* are skipped/, '… and names what it skips');
 query($node, 'INSERT INTO st_failed VALUES (4)');
 is_past('st_failed', [ 1, 4 ]);
-query($node, q(CALL kafka.drop_pipeline('st_failed')));
+query($node, q(CALL kafka.drop_pipeline('st_failed', force => true)));
 
 table_pipeline($node, 'st_retrying');
 my $call =
@@ -112,7 +112,7 @@ my $publication = query($node, q(SELECT p.pubname FROM pg_publication p JOIN pg_
 query($node, "SET session_replication_role = replica; DROP PUBLICATION $publication");
 query($node, 'INSERT INTO st_dropped VALUES (0)');
 is_stopped($node, 'st_dropped', 'failed', "its publication \"$publication\" was dropped");
-query($node, q(CALL kafka.drop_pipeline('st_dropped')));
+query($node, q(CALL kafka.drop_pipeline('st_dropped', force => true)));
 create_pipeline($node, 'st_dropped', tables => ['st_dropped']);
 query($node, 'INSERT INTO st_dropped VALUES (2)');
 is_past('st_dropped', [ 1, 1, 0, 2 ]);    # the old pipeline's row, the existing rows, and the change

@@ -138,7 +138,7 @@ is_stopped($node, 'wo_loop', 'failed', 'dead letter refused: record refused by K
 like(pipeline_field($node, 'wo_loop', 'hint'), qr/without a key, then CALL kafka\.resume\('wo_loop'\)\.$/, '… and the remedy');
 skips('wo_loop', 'a record for topic "wo_loop\.dead_letter", no key: change 1 of transaction');
 holds('wo_loop.t', ['behind'], '… without the record and its letter');
-query($node, q(CALL kafka.drop_pipeline('wo_loop')));
+query($node, q(CALL kafka.drop_pipeline('wo_loop', force => true)));
 
 # The topic for dead letters that a pipeline creates takes them, although its other topics are compacted.
 create_pipeline($node, 'wo_kept',
@@ -146,7 +146,7 @@ create_pipeline($node, 'wo_kept',
 query($node, q(SELECT kafka.produce('wo_kept.t', 'no key', pipeline => 'wo_kept')));
 all_sent($node, 'wo_kept');
 is_deeply([ map { value($_)->{error} } consume('wo_kept.dead_letter') ], ['no key'], 'topic_config spares dead letters');
-query($node, q(CALL kafka.drop_pipeline('wo_kept')));
+query($node, q(CALL kafka.drop_pipeline('wo_kept', force => true)));
 
 #
 # Rows that can't be decoded

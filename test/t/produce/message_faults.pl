@@ -56,7 +56,7 @@ is_deeply(
 	[ map { value($_)->{error} } consume('msg_own.dead_letter') ],
 	[ "change can't be decoded", 'record refused by Kafka' ],
 	'a prefix without a form in UTF-8 and a message that the broker refuses become dead letters');
-query($node, q(CALL kafka.drop_pipeline('msg_own')), @in_win);
+query($node, q(CALL kafka.drop_pipeline('msg_own', force => true)), @in_win);
 
 my $locked  = LockedBroker->new;
 my @writing = ('User:shop', topic => 'msg_acl.message', 'Write');

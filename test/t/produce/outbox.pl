@@ -148,7 +148,7 @@ fails_with($node, 'ALTER TABLE nearly DROP payload', qr/column "payload" of tabl
 fails_with($node, 'ALTER TABLE nearly RENAME aggregateid TO aggregate_id', qr/column "aggregateid" of table public\.nearly does not exist/, '… nor renamed');
 query($node, 'ALTER TABLE nearly ADD more int, ALTER payload TYPE varchar; ALTER TABLE nearly RENAME TO nearly_one');
 pass('what it does not need may change');
-query($node, q(CALL kafka.drop_pipeline('checks')));
+query($node, q(CALL kafka.drop_pipeline('checks', force => true)));
 
 #
 # Payloads of other types, byte for byte; columns in any order
@@ -181,7 +181,7 @@ is_deeply([ map { Encode::encode_utf8(event($_)) =~ s/.*id=/id=/sr } new_records
 my ($begin, $end) = map { value($_) } new_records('types.transaction', 2);
 is_deeply([ $end->{event_count}, [ map { "$_->{data_collection} $_->{event_count}" } @{ $end->{data_collections} } ] ],
 	[ 8, [ 'public.typed 3', 'public.as_json 2', 'public.as_text 3' ] ], 'transaction_metadata counts events as its table\'s');
-query($node, q(CALL kafka.drop_pipeline('types')));
+query($node, q(CALL kafka.drop_pipeline('types', force => true)));
 
 #
 # A column that isn't published
@@ -208,7 +208,7 @@ if ($node->pg_version >= 15)
 	query($node, q(SELECT kafka.set_table('listed', 'listed', '{"route": "outbox"}'); INSERT INTO listed VALUES (3, 'listed', 'k', 'x')));
 	all_sent($node, 'listed');
 	is_deeply([ map { event($_) } new_records('outbox.event.listed', 1) ], ['k x id=3'], '… and rows of now are events');
-	query($node, q(CALL kafka.drop_pipeline('listed')));
+	query($node, q(CALL kafka.drop_pipeline('listed', force => true)));
 }
 
 #
@@ -244,7 +244,7 @@ is_stopped($node, 'outbox', 'failed',
 is(scalar(() = grep { ($_->{payload} // '') eq '{}' } consume('outbox.event.position')), 0, '… the pipeline\'s position is not overwritten by a row');
 query($node, q(SELECT kafka.set_table('outbox', 'as_text', '{"route": null}'); CALL kafka.resume('outbox')));
 all_sent($node, 'outbox');
-query($node, q(CALL kafka.drop_pipeline('outbox')));
+query($node, q(CALL kafka.drop_pipeline('outbox', force => true)));
 
 # a topic that must exist already
 query($node, q(SELECT kafka.alter_pipeline('shop', '{"create_topics": false}')));
@@ -255,7 +255,7 @@ create_topic('outbox.event.unknown');
 query($node, q(CALL kafka.resume('shop')));
 all_sent($node, 'shop');
 is_deeply([ map { shown($_) } new_records('outbox.event.unknown', 1) ], ['9 9'], 'it is sent once the topic is there');
-query($node, q(CALL kafka.drop_pipeline('shop')));
+query($node, q(CALL kafka.drop_pipeline('shop', force => true)));
 
 # the example in doc/produce.md, exactly as it is written there
 my ($example) = read_section('produce', 'Use an outbox table') =~ /```sql\n(.*?)```/s;

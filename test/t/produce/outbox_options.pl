@@ -35,7 +35,7 @@ my ($first) = new_records('bank-events.transfer', 1);
 is(event($first), qq(42 {"amount": 19.90} id $id event_type booked),
 	'topic, key and headers come from the chosen columns');
 is($first->{ts}, $ms, '… and so does the timestamp');
-query($node, q(CALL kafka.drop_pipeline('bank')));
+query($node, q(CALL kafka.drop_pipeline('bank', force => true)));
 
 #
 # Formats, from the first record of a snapshot on
@@ -154,7 +154,7 @@ fails_with($node, q(SELECT kafka.set_table('bank', 'box', '{"columns": {"except"
 fails_with($node, 'ALTER TABLE box RENAME part TO p', qr/column "part" of table public\.box does not exist/,
 	'… nor renamed');
 fails_with($node, 'ALTER TABLE box ALTER at TYPE date', qr/can't have the type date/, '… nor given an unfit type');
-query($node, q(CALL kafka.drop_pipeline('bank')));
+query($node, q(CALL kafka.drop_pipeline('bank', force => true)));
 
 #
 # The allowed_topics of the pipeline's owner

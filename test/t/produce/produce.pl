@@ -487,7 +487,7 @@ $writer->finish;
 $creation->{run}->finish;
 query($node, q(SELECT kafka.produce('prod_late', 'captured', pipeline => 'prod_late')));
 is_deeply(payloads('prod_late', 1), ['captured'], '… and once it is, none is');
-query($node, qq(CALL kafka.drop_pipeline('$_'))) foreach qw(prod_late prod_other);
+query($node, qq(CALL kafka.drop_pipeline('$_', force => true))) foreach qw(prod_late prod_other);
 
 #
 # Topics and partitions that do not exist
@@ -553,7 +553,7 @@ is(
 	query(
 		$node,
 		"SET client_min_messages = warning;\n" . $again->(1)
-		  . "CALL kafka.drop_pipeline('prod_again');\nDROP EXTENSION transactional_kafka CASCADE;\n" . $again->(2),
+		  . "CALL kafka.drop_pipeline('prod_again', force => true);\nDROP EXTENSION transactional_kafka CASCADE;\n" . $again->(2),
 		database => 'prod_latin1'),
 	"\nt\nrejected|0\n\nt\nrejected|0",
 	'DROP EXTENSION, CREATE EXTENSION: the same session goes on to produce');

@@ -145,7 +145,7 @@ is(query($node, q(SELECT kafka.wait_for(timeout => '300s'))), 't', 'after a resu
 
 my $call = background_sql($node, $future);
 wait_until { waits() eq '1' } 'one who waits';
-query($node, q(CALL kafka.drop_pipeline('waiting')));
+query($node, q(CALL kafka.drop_pipeline('waiting', force => true)));
 $call->{run}->finish;
 like($call->{errors}, qr/pipeline "waiting" (was dropped|is not running)/, 'its drop ends it');
 is(query($node, 'SELECT kafka.wait_for()'), 't', 'without a pipeline there is nothing to wait for');

@@ -121,7 +121,7 @@ like(accept_position('acc_further', "'$sent'"), qr/NOTICE:  transactions that co
 	'the message names a slot that is further ahead');
 holds('acc_further', [ 1, 3 ], '… and the topic matches it');
 
-query($node, "CALL kafka.drop_pipeline('$_')") foreach qw(acc_ahead acc_fenced acc_garbage acc_further);
+query($node, "CALL kafka.drop_pipeline('$_', force => true)") foreach qw(acc_ahead acc_fenced acc_garbage acc_further);
 
 # The server crashed with a prepared checkpoint that is still open in Kafka. Either the start that accepts the position
 # sends its records again and doesn't commit it as well. Or an earlier start has committed it already, and

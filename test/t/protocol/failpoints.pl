@@ -122,7 +122,7 @@ sub by_creation
 
 		is_deeply([ sort grep { /^$run\./ } values_of('after.tx', @got) ], \@want,
 			"$point:$action: what committed after the pipeline was made is in it once");
-		query($node, "CALL kafka.drop_pipeline('$other')");
+		query($node, "CALL kafka.drop_pipeline('$other', force => true)");
 	};
 }
 

@@ -193,7 +193,7 @@ query($node, 'SELECT pg_drop_replication_slot(' . quote(pipeline_field($node, 'l
 refuses($id, 'false', '55000', qr/may hold the only copy of checkpoint \d+\nDETAIL: .*slot of pipeline "lost" is lost.*\nHINT: .*accept_position/, 'the only copy is not thrown away');
 is(end_transaction($id, 'true'), 'CompleteCommit', '… but committed');
 is(rows_of('lost'), '1 2', '… consumers have it');
-query($node, q(CALL kafka.drop_pipeline('lost')));
+query($node, q(CALL kafka.drop_pipeline('lost', force => true)));
 
 # the same, but it is another transaction that is open
 ok(table_pipeline($node, 'lost_other'), 'another pipeline');
@@ -202,7 +202,7 @@ query($node, 'SELECT pg_drop_replication_slot(' . quote(pipeline_field($node, 'l
 query($node, "UPDATE kafka.checkpoint SET kafka_start_ms = kafka_start_ms - 1 WHERE state = 'prepared'");
 refuses($id, 'true', '55000', qr/can't be committed\nDETAIL:  The prepared checkpoint belongs to another transaction/, 'what is not the prepared checkpoint');
 is(end_transaction($id, 'false'), 'CompleteAbort', '… can be aborted without the slot');
-query($node, q(CALL kafka.drop_pipeline('lost_other')));
+query($node, q(CALL kafka.drop_pipeline('lost_other', force => true)));
 
 # another server may have the slot
 query($node, q(UPDATE kafka.pipeline_state s SET sticky_state = 'fenced', sticky_reason = 'a rival', sticky_resumes = resumes
@@ -222,7 +222,7 @@ wait_for_state($node, 'shop', 'running');
 # Orphaned transactions
 #
 $id = leave_open('shop', 7, 'after-flush');
-query($node, q(CALL kafka.drop_pipeline('shop')));
+query($node, q(CALL kafka.drop_pipeline('shop', force => true)));
 $record = write_behind('shop.public.shop');
 ok(!(grep { $_ eq $record } payloads('shop.public.shop')), 'a pipeline that is dropped has left a transaction: consumers wait for its end');
 is(transactions('pipeline, orphan, server, state', "transactional_id = '$id'"), 'shop|t|kafka|Ongoing', '… it is listed as an orphan');
@@ -245,13 +245,13 @@ foreach my $database (qw(postgres other))
 	create_pipeline($node, $_, database => $database, options => { transactional_id_prefix => "own$$" })
 	  foreach $database eq 'other' ? qw(away) : qw(here there);
 }
-query($node, q(CALL kafka.drop_pipeline('there')));
+query($node, q(CALL kafka.drop_pipeline('there', force => true)));
 is(transactions('pipeline, transactional_id, orphan', "transactional_id LIKE 'own$$.%'"),
 	join("\n", "here|own$$.here.0|f", "here|own$$.here.1|f", "there|own$$.there.0|t", "there|own$$.there.1|t"),
 	'orphans under a prefix that a pipeline has; a pipeline of another database is none');
 refuses("own$$.away.0", 'false', '55006', qr/may be in use by pipeline "away" of another database/, 'the id of another database\'s pipeline');
-query($node, q(CALL kafka.drop_pipeline('away')), database => 'other');
-query($node, "CALL kafka.drop_pipeline('$_')") foreach qw(here theirs);
+query($node, q(CALL kafka.drop_pipeline('away', force => true)), database => 'other');
+query($node, "CALL kafka.drop_pipeline('$_', force => true)") foreach qw(here theirs);
 
 #
 # Clusters that don't answer
@@ -325,7 +325,7 @@ query($node, q(ALTER USER MAPPING FOR owner SERVER kafka OPTIONS (SET "sasl.pass
 ($output, $errors) = view_in('other', 'SELECT count(*) FROM kafka.kafka_transactions');
 like($errors, qr/ERROR:  08006: could not ask server "kafka" about its transactions: .*\nHINT: .*user mapping/s, 'a wrong password is reported');
 unlike($errors, qr/another/, '… but not shown');
-query($node, q(CALL kafka.drop_pipeline('hanging')), database => 'other');
+query($node, q(CALL kafka.drop_pipeline('hanging', force => true)), database => 'other');
 
 is(logged($node, qr/PANIC|TRAP|terminated by signal (?!9)/), 0, 'no process has crashed');
 done_testing();

@@ -65,7 +65,7 @@ foreach my $round (1, 2)
 	set_failpoint($node, '');
 	is_caught_up($node, 'failing', 'two failures in a row are tolerated');
 }
-query($node, q(CALL kafka.drop_pipeline('failing')));
+query($node, q(CALL kafka.drop_pipeline('failing', force => true)));
 
 #
 # A transaction that takes longer than transaction_timeout, although Kafka answers
@@ -95,13 +95,13 @@ my (undef, undef, $notice) = $node->psql('postgres', q(INSERT INTO slow VALUES (
 like($notice, qr/NOTICE:  pipeline "slow" leaves out the transaction that committed at [0-9A-F\/]+, as a whole/, 'skip() leaves out this transaction');
 wait_for_state($node, 'slow', 'running');
 is_sent('slow', [21]);
-query($node, q(CALL kafka.drop_pipeline('slow')));
+query($node, q(CALL kafka.drop_pipeline('slow', force => true)));
 
 my ($result, $out, $error) = $node->psql('postgres',
 	q(CALL kafka.create_pipeline('too_long', 'kafka', '{slow}', options => '{"transaction_timeout": "20min"}')));
 isnt($result, 0, 'a transaction_timeout above the limit of the broker');
 like($error, qr/Transaction timeout is larger than the maximum value allowed by the broker/, '... is an error with this reason');
-query($node, q(CALL kafka.drop_pipeline('too_long')));
+query($node, q(CALL kafka.drop_pipeline('too_long', force => true)));
 
 #
 # max_concurrent_checkpoints

@@ -33,7 +33,7 @@ sub holds
 
 sub drop
 {
-	query($node, "CALL kafka.drop_pipeline('$_')") foreach @_;
+	query($node, "CALL kafka.drop_pipeline('$_', force => true)") foreach @_;
 	return;
 }
 

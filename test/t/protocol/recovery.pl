@@ -223,7 +223,7 @@ subtest 'after the cause is gone, resume continues exactly where Kafka is' => su
 		is(pipeline_field($node, $name, 'coalesce(reason, hint)'), '', "$name: nothing is wrong any more");
 		query($node, "INSERT INTO $name VALUES (3)");
 		is_sent($name, [ 1, 2, 3 ]);
-		query($node, "CALL kafka.drop_pipeline('$name')") if $name ne 'topic_deleted';
+		query($node, "CALL kafka.drop_pipeline('$name', force => true)") if $name ne 'topic_deleted';
 	}
 	return;
 };
@@ -233,7 +233,7 @@ subtest 'a pipeline that can not continue can be dropped and created again' => s
 	{
 		my $slot = slot($node, $name);
 
-		query($node, "CALL kafka.drop_pipeline('$name')");
+		query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 		is(query($node, 'SELECT count(*) FROM pg_replication_slots WHERE slot_name = ' . quote($slot)),
 			0, "$name: its slot is gone with it");
 		create_pipeline($node, $name, tables => [$name]);
@@ -242,7 +242,7 @@ subtest 'a pipeline that can not continue can be dropped and created again' => s
 
 		# The old pipeline sent row 1. The new one sends the existing rows, and then the change.
 		is_sent($name, [ 1, @existing, 3 ]);
-		query($node, "CALL kafka.drop_pipeline('$name')");
+		query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 	}
 	return;
 };
@@ -258,7 +258,7 @@ subtest 'a running pipeline notices that its progress topic was deleted, and sen
 	wait_until { state($node, 'topic_deleted') =~ /^(failed|diverged)$/ } 'the end of the pipeline';
 	resume_stops($node, 'topic_deleted', 'diverged', 'the progress topic holds no record');
 	is_sent('topic_deleted', [ 1, 2, 3 ]);
-	query($node, q(CALL kafka.drop_pipeline('topic_deleted')));
+	query($node, q(CALL kafka.drop_pipeline('topic_deleted', force => true)));
 	return;
 };
 
@@ -280,7 +280,7 @@ subtest 'a progress topic that Kafka would empty, or with more than one partitio
 	set_policy_and_empty('deleting.progress', 'compact');
 	query($node, q(CALL kafka.resume('deleting'); INSERT INTO deleting VALUES (1)));
 	is_sent('deleting', [ 1 ]);
-	query($node, "CALL kafka.drop_pipeline('$_')") foreach qw(deleting wide);
+	query($node, "CALL kafka.drop_pipeline('$_', force => true)") foreach qw(deleting wide);
 	return;
 };
 
@@ -288,7 +288,7 @@ subtest 'a slot whose WAL was removed (max_slot_wal_keep_size) is lost' => sub {
 	table_pipeline($node, 'invalidated');
 
 	# Drop the other pipelines, because this setting would invalidate their slots too.
-	query($node, "CALL kafka.drop_pipeline('$_')")
+	query($node, "CALL kafka.drop_pipeline('$_', force => true)")
 	  foreach split /\n/, query($node, q(SELECT pipeline FROM kafka.pipelines WHERE pipeline NOT IN ('invalidated', 'bystander')));
 	query($node, q(CALL kafka.pause('invalidated'); INSERT INTO invalidated VALUES (2)));
 	query($node, q(ALTER SYSTEM SET max_slot_wal_keep_size = '4MB'));

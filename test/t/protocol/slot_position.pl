@@ -89,7 +89,7 @@ subtest 'a slot that was dropped and created again is noticed, however the worke
 		query($node, "INSERT INTO $name VALUES (4)");
 		is_caught_up($node, $name, "$name: continues afterwards, also after a restart");
 		is_deeply([ grep { $_ > 1 } values_of('after.id', consume("$name.public.$name")) ], [ 3, 4 ], "$name: with each row once");
-		query($node, "CALL kafka.drop_pipeline('$name')");
+		query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 	}
 	return;
 };
@@ -138,7 +138,7 @@ subtest 'a pipeline\'s own slot never stands beyond what the catalog says, and f
 	}
 	is($broken, 0, 'the catalog had each position of the slot');
 	is(logged($node, qr/"own" stops as/), 0, 'no start has mistaken its own slot for a foreign one');
-	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 	return;
 };
 

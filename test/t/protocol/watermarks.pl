@@ -171,7 +171,7 @@ subtest 'topics that change' => sub {
 	is(KafkaRequest::delete_topic(broker(), 'marks_events'), 0, 'a topic is deleted');
 	my $watermark = await_watermark($node, 'marks', sub { !$_[0]{offsets}{marks_events} });
 	is_deeply([ sort keys %{ $watermark->{offsets} } ], [ $busy, $quiet ], 'consumers need not wait for it');
-	query($node, q(CALL kafka.drop_pipeline('marks')));
+	query($node, q(CALL kafka.drop_pipeline('marks', force => true)));
 };
 
 subtest 'more partitions than a record can name' => sub {

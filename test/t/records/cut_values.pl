@@ -73,7 +73,7 @@ sub await_giving_up
 	} "auto_repair to give $table up";
 }
 
-sub drop_pipeline { return query($node, "CALL kafka.drop_pipeline('$_[0]')"); }
+sub drop_pipeline { return query($node, "CALL kafka.drop_pipeline('$_[0]', force => true)"); }
 
 query($node, 'ALTER SERVER kafka OPTIONS ("schema.registry.url" ' . quote($registry->url) . ')');
 query($node, 'CREATE TABLE t (k int PRIMARY KEY, n int, a text, b text)');

@@ -100,7 +100,7 @@ is((sort map { shown($_) } (consume(topic('lay_rewrite')))[ -2, -1 ])[0],
 	'a repair deletes as a DELETE does');
 
 # Warnings, and what is refused
-query($node, "CALL kafka.drop_pipeline('$_')") foreach qw(lay_avro lay_event);
+query($node, "CALL kafka.drop_pipeline('$_', force => true)") foreach qw(lay_avro lay_event);
 query($node, q(SELECT kafka.alter_pipeline('lay_null', '{"bare_key": null}')));
 is(query($node, q(SELECT kind FROM kafka.warnings WHERE pipeline = 'lay_null')), 'redefined', 'new keys have a warning');
 query($node, 'TRUNCATE items');

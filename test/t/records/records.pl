@@ -116,7 +116,7 @@ query($node, "ALTER TYPE mood ADD VALUE 'new'");
 query($node, "INSERT INTO scalars (id, mood, \"mood[]\") VALUES (100, 'new', '{new}')");
 like(shown((new_records('rec_plain.public.scalars', 1))[0]), qr/"mood":"new".*"mood\[\]":\["new"\]/,
 	'a label that an enum got later');
-$node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_')") foreach 'plain', 'debezium';
+$node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_', force => true)") foreach 'plain', 'debezium';
 
 #
 # json: inline or as a string
@@ -146,7 +146,7 @@ records_are('rec_debezium_json.public.documents', \&brief,
 	[ map { "{\"id\":$_} {\"before\":null,\"after\":$strings[$_ - 1],\"op\":\"c\"}" } 1 .. 4 ], 'debezium: json as a string');
 records_are('rec_debezium_inline.public.documents', \&brief,
 	[ map { "{\"id\":$_} {\"before\":null,\"after\":$inline[$_ - 1],\"op\":\"c\"}" } 1 .. 4 ], 'json => inline');
-$node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_')")
+$node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_', force => true)")
   foreach 'plain_json', 'plain_string', 'debezium_json', 'debezium_inline';
 
 #
@@ -304,7 +304,7 @@ query($node, q(SELECT kafka.set_table('rec_rows', 'lines', '{"topic": null, "key
 settle($node, 'rec_rows');
 query($node, q(INSERT INTO lines VALUES (4, 'w', 12)));
 records_are('rec_rows.public.lines', \&shown, ['{"order_id":12,"no":4} {"no":4,"Item":"w","order_id":12}'], 'null resets them');
-$node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_')") foreach 'shop', 'bare', 'rows';
+$node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_', force => true)") foreach 'shop', 'bare', 'rows';
 
 #
 # Replica identities
@@ -375,7 +375,7 @@ records_are('rec_id.public.full_keyless', \&brief,
 records_are('rec_idp.public.full_keyless', \&shown, [ '- {"a":1,"b":"x"}', '- {"a":2,"b":"x"}', '- -' ], '… plain');
 records_are('rec_append.public.by_nothing', \&shown, ['{"id":1} {"id":1,"note":"x"}'], 'REPLICA IDENTITY NOTHING: inserts, and its UPDATEs work');
 records_are('rec_append.public.keyless', \&shown, ['- {"a":1}'], 'without a key');
-$node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_')") foreach 'id', 'idp', 'append';
+$node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_', force => true)") foreach 'id', 'idp', 'append';
 
 #
 # Values that aren't in the WAL: a TOASTed value that an UPDATE didn't change
@@ -428,7 +428,7 @@ SQL
 			"{\"id\":1} {\"id\":1,\"n\":2,\"a\":$array,\"t\":\"short\"}"
 		],
 		'… plain');
-	$node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_')") foreach 'toast', 'toastp';
+	$node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_', force => true)") foreach 'toast', 'toastp';
 }
 
 #
@@ -514,7 +514,7 @@ query($node, "CALL kafka.pause('rec_shapes')");
 query($node, "INSERT INTO shapes VALUES (6, DEFAULT, 'six'); DROP TABLE shapes");
 query($node, "CALL kafka.resume('rec_shapes')");
 records_are('rec_shapes.public.shapes', \&shown, ['{"id":6} {"id":6,"twice":12,"amount":"six"}'], 'INSERT; DROP TABLE while lagging');
-$node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_')") foreach 'shapes', 'none';
+$node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_', force => true)") foreach 'shapes', 'none';
 
 #
 # transaction_metadata: BEGIN and END with numbers of records, and each record's place
@@ -536,7 +536,7 @@ is_deeply([ map { value($_)->{transaction} } new_records('rec_meta.public.t1', 2
 		map { { id => $transaction, total_order => $_->[0], data_collection_order => $_->[1] } } [ 1, 1 ], [ 3, 2 ], [ 2, 1 ]
 	],
 	'… and each record\'s place');
-query($node, "CALL kafka.drop_pipeline('rec_meta')");
+query($node, "CALL kafka.drop_pipeline('rec_meta', force => true)");
 
 #
 # A database in another encoding sends UTF-8.

@@ -28,7 +28,7 @@ sub both
 
 sub drop
 {
-	query($node, "CALL kafka.drop_pipeline('$_[0]_$_')") foreach @envelopes;
+	query($node, "CALL kafka.drop_pipeline('$_[0]_$_', force => true)") foreach @envelopes;
 	return;
 }
 
@@ -256,7 +256,7 @@ foreach my $table (@family)
 		[ ($log{$table}->transaction_of($records{$table}->[0]->{offset})) x @{ $records{$table} } ], '… all of them');
 }
 is(scalar keys %transactions, 1, '… of the same producer');
-query($node, "CALL kafka.drop_pipeline('$_')") foreach 'asked', 'not_asked';
+query($node, "CALL kafka.drop_pipeline('$_', force => true)") foreach 'asked', 'not_asked';
 
 #
 # A pipeline never makes a user's statement fail.

@@ -143,7 +143,7 @@ all_sent($node, 'docs');
 # The automatic repair may have sent row 301 by now, which was a dead letter.
 is_deeply([ grep { $_ ne '{"id":301}' } map { $_->{key} } new_records('docs.public.docs', 1) ],
 	['{"id":500}'], 'a limit that was raised is known at the next start');
-query($node, q(CALL kafka.drop_pipeline('docs')));
+query($node, q(CALL kafka.drop_pipeline('docs', force => true)));
 
 #
 # A huge row
@@ -165,7 +165,7 @@ cmp_ok($blob->{size}, '>', $megabytes * 1024 * 1024, '… and is described');
 is_deeply([ @$blob{qw(record_key limit_name limit)} ],
 	[ '{"id":2}', @{ by_tier([ 'max.message.bytes', 8 << 20 ], [ 'message.max.bytes', 64_000_000 ]) } ], '… with the limit');
 is(worker_pid($node, 'blobs'), $worker, '… by the same worker');
-query($node, q(CALL kafka.drop_pipeline('blobs')));
+query($node, q(CALL kafka.drop_pipeline('blobs', force => true)));
 
 #
 # Limits are exact to the byte.
@@ -223,7 +223,7 @@ all_sent($node, 'exact');
 like((read_bytes('exact.dead_letter'))[-1]{value},
 	qr/"size":70001,.*"topic":"exact\.dead_letter"|"topic":"exact\.dead_letter".*"size":70001,/,
 	'a record for the topic of dead letters itself is described as well');
-query($node, q(CALL kafka.drop_pipeline('exact')));
+query($node, q(CALL kafka.drop_pipeline('exact', force => true)));
 
 #
 # The old row of a DELETE
@@ -238,7 +238,7 @@ is_deeply([ map { "$_->{op} $_->{record_key}" } dead_letters('whole', 4) ],
 	[ 'r {"id":1}', 'u {"id":1}', 'u {"id":1}', 'd {"id":1}' ], '… the rest described');
 is_deeply([ map { $_->{event_count} } grep { $_->{status} eq 'END' } map { value($_) } new_records('whole.transaction', 6) ], [ 1, 1, 1 ],
 	'… and counted as events of their transactions');
-query($node, q(CALL kafka.drop_pipeline('whole')));
+query($node, q(CALL kafka.drop_pipeline('whole', force => true)));
 
 #
 # Compressed records: only the broker knows their size
@@ -254,7 +254,7 @@ settle($node, 'compressed');
 query($node, q(INSERT INTO docs VALUES (601, repeat('c', 3000000))));
 all_sent($node, 'compressed');
 is_deeply([ map { $_->{record_key} } dead_letters('compressed', 1) ], ['{"id":601}'], '… with dead_letter the size before compression counts');
-query($node, q(CALL kafka.drop_pipeline('compressed')));
+query($node, q(CALL kafka.drop_pipeline('compressed', force => true)));
 
 #
 # Batches: many rows of 300 bytes, and a topic that accepts 128 kB
@@ -272,7 +272,7 @@ foreach my $case ([ 'many', {}, 'a topic that was there' ], [ 'made', { topic_co
 	is_deeply([ values_of('id', consume("$name.public.many")) ], [ 1 .. $many ],
 		"cockroach#80199: batches that $what takes");
 	is(stat_of($name, "state || ' ' || failures || ' ' || coalesce(last_error, 'no error')"), 'running 0 no error', '… at once');
-	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 	query($node, 'TRUNCATE many');
 }
 
@@ -293,7 +293,7 @@ terminate_worker($node, 'later');
 all_sent($node, 'later');
 is(scalar(() = consume('many_produced')), 2 * $many, '… once more');
 is(logged($node, qr/restarts with smaller batches/, $log), 1, '… and the next start knows the limit');
-query($node, q(CALL kafka.drop_pipeline('later')));
+query($node, q(CALL kafka.drop_pipeline('later', force => true)));
 
 #
 # The option
@@ -304,7 +304,7 @@ like($stderr, qr/invalid value for option "undeliverable" of pipeline "option": 
 create_pipeline($node, 'option', tables => ['docs'], options => { undeliverable => 'dead_letter' });
 ($failed, undef, $stderr) = $node->psql('postgres', q(SELECT kafka.set_table('option', 'docs', '{"topic": "option.dead_letter"}')));
 like($stderr, qr/table public\.docs of pipeline "option" can't have the topic "option\.dead_letter".*undeliverable/s, 'the topic of descriptions is no table\'s');
-query($node, q(CALL kafka.drop_pipeline('option')));
+query($node, q(CALL kafka.drop_pipeline('option', force => true)));
 
 #
 # We may not ask for the topics' limits
@@ -335,6 +335,6 @@ settle($node, 'silent');
 query($node, q(INSERT INTO docs VALUES (4, repeat('x', 60000))));
 all_sent($node, 'silent');
 is_deeply([ values_of('limit', consume('silent.dead_letter', broker => $address)) ], [ 1_000_000, undef, 50_000 ], '… or is known, once it may be asked for');
-query($node, q(CALL kafka.drop_pipeline('silent')));
+query($node, q(CALL kafka.drop_pipeline('silent', force => true)));
 
 done_testing();

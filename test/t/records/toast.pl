@@ -87,7 +87,7 @@ sub drop_pipelines
 {
 	my (@names) = @_;
 
-	query($node, "CALL kafka.drop_pipeline('$_')") foreach @names;
+	query($node, "CALL kafka.drop_pipeline('$_', force => true)") foreach @names;
 	return;
 }
 
@@ -283,7 +283,7 @@ foreach my $case (
 	query($node, "CALL kafka.repair('to_$table', '$table')");
 	all_sent($node, "to_$table");
 	is($last_body->(), 'a5000', '... and a repair brings the value');
-	query($node, "CALL kafka.drop_pipeline('to_$table')");
+	query($node, "CALL kafka.drop_pipeline('to_$table', force => true)");
 }
 
 create_table('emptied', 1);
@@ -291,7 +291,7 @@ create_pipeline($node, 'to_emptied', tables => ['emptied'], options => {%fetch})
 as_backlog('to_emptied', 'UPDATE emptied SET n = 1', 'TRUNCATE emptied');
 is(rows_of('to_emptied.public.emptied') . '; ' . warnings_of('to_emptied'), 'u 1 ?; ',
 	'a value is not missed if TRUNCATE has removed its row');
-query($node, q(CALL kafka.drop_pipeline('to_emptied')));
+query($node, q(CALL kafka.drop_pipeline('to_emptied', force => true)));
 
 query($node, q(SELECT kafka.alter_pipeline('to_t', '{"toast": "placeholder"}')));
 settle($node, 'to_t');
@@ -373,7 +373,7 @@ is(query($node, q(SELECT kafka.wait_for(timeout => '5min')), %in),
 	't', 'a value without an equivalent in UTF-8 stops nothing');
 is(rows_of('to_words.public.words'), "u 1 ?, u 2 \x{e9}5000", '... it is left out, and others are converted');
 like(warnings_of('to_words', %in), qr/^words: .*can't be converted$/, '... which is a warning');
-query($node, q(CALL kafka.drop_pipeline('to_words')), %in);
+query($node, q(CALL kafka.drop_pipeline('to_words', force => true)), %in);
 
 #
 # Bytes of SQL_ASCII that are replaced

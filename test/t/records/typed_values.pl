@@ -220,7 +220,7 @@ SQL
 	foreach my $variant (keys %variants)
 	{
 		$records{$variant}{$_} = read_records("${way}_$variant.public.$_") foreach qw(copied streamed keys);
-		query($node, "CALL kafka.drop_pipeline('${way}_$variant')");
+		query($node, "CALL kafka.drop_pipeline('${way}_$variant', force => true)");
 	}
 	query($node, 'DROP TABLE copied, streamed, keys');
 	return \%records;

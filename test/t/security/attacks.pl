@@ -96,7 +96,7 @@ SQL
 	ok($call->{run}->finish, 'the call succeeds') or diag $call->{errors};
 	is(query($node, "SELECT count(*) FROM pg_publication_rel WHERE prrelid = $his"), 0, 'somebody else\'s table is not published');
 	is(query($node, "SELECT count(*) FROM pg_publication_rel WHERE prrelid = $hers"), 2, '… but the table that was meant');
-	query($node, q(SET SESSION AUTHORIZATION mallory; CALL kafka.drop_pipeline('thief')));
+	query($node, q(SET SESSION AUTHORIZATION mallory; CALL kafka.drop_pipeline('thief', force => true)));
 };
 
 attack 'pg_read_all_data and pg_write_all_data don\'t reach what the extension goes by' => sub {
@@ -146,7 +146,7 @@ attack 'nobody takes the transactional ids of somebody else\'s pipeline' => sub 
 	as('mallory', $create->('hers', 'hers'));
 	like(as('mallory', "SELECT kafka.alter_pipeline('hers', '{\"transactional_id_prefix\": \"pg.$system.$database.x\"}')"), $own, 'alter_pipeline() neither');
 	is(as('mallory', q(SELECT kafka.alter_pipeline('hers', '{"transactional_id_prefix": null}'))), '', 'the default is always right');
-	query($node, "CALL kafka.drop_pipeline('$_')") foreach qw(eu.shop2 hers);
+	query($node, "CALL kafka.drop_pipeline('$_', force => true)") foreach qw(eu.shop2 hers);
 };
 
 attack 'logical messages of others are not kept, however large' => sub {
@@ -195,9 +195,9 @@ attack 'WAL that can\'t be read is given up by accept_position(), with a new slo
 attack 'drop_pipeline() holds nobody up when it is done' => sub {
 	create_pipeline($node, $_) foreach qw(first second);
 	my $holder = hold_lock(2);
-	my $call = background_sql($node, q(DO $$ BEGIN CALL kafka.drop_pipeline('first'); PERFORM pg_advisory_xact_lock(2); END $$));
+	my $call = background_sql($node, q(DO $$ BEGIN CALL kafka.drop_pipeline('first', force => true); PERFORM pg_advisory_xact_lock(2); END $$));
 	await_lock('drop_pipeline');
-	is(as('victim', 'SELECT 1') . ($node->psql('postgres', q(SET client_min_messages = warning; SET statement_timeout = '300s'; CALL kafka.drop_pipeline('second'))))[2], '',
+	is(as('victim', 'SELECT 1') . ($node->psql('postgres', q(SET client_min_messages = warning; SET statement_timeout = '300s'; CALL kafka.drop_pipeline('second', force => true))))[2], '',
 		'another pipeline can be dropped while the transaction is open');
 	$holder->quit;
 	ok($call->{run}->finish, 'it ends well');
@@ -217,7 +217,7 @@ attack 'names of publications that others have taken' => sub {
 	as('creator', join ';', map { "CREATE PUBLICATION tk_${_}_update" } $next .. $next + 5);
 	create_pipeline($node, 'numbered', tables => ['orders']);
 	is(query($node, q(SELECT pipeline_id FROM kafka.pipeline WHERE name = 'numbered')), $next + 6, 'the next free number is taken');
-	query($node, q(CALL kafka.drop_pipeline('numbered')));
+	query($node, q(CALL kafka.drop_pipeline('numbered', force => true)));
 	is(query($node, q(SELECT count(*) FROM pg_publication WHERE pubowner = 'creator'::regrole)), 6, 'the others are left alone');
 };
 
@@ -234,7 +234,7 @@ attack 'an ordinary topic doesn\'t become a progress topic by being named' => su
 		qr/can't be the progress topic.*Topics with such a name belong to pipeline "victims"/s, 'a topic of another pipeline\'s tables can\'t be named');
 	like(as('victim', q(SELECT kafka.produce('pg.1.2.victims.0123abcd.progress', 'x', pipeline => 'victims'))), qr/Topics with such a name are progress topics/,
 		'those of other servers are known by their names');
-	query($node, q(CALL kafka.drop_pipeline('squat')));
+	query($node, q(CALL kafka.drop_pipeline('squat', force => true)));
 };
 
 attack 'many labels in many columns' => sub {
@@ -253,7 +253,7 @@ SQL
 		query($node, "INSERT INTO wide VALUES (length('$schemas'))");
 		query($node, "SELECT kafka.checkpoint('wide_$schemas')");
 		cmp_ok(peak_memory(worker_pid($node, "wide_$schemas")) - $before, '<', 60_000, "schemas => $schemas: memory is bounded");
-		query($node, "CALL kafka.drop_pipeline('wide_$schemas')");
+		query($node, "CALL kafka.drop_pipeline('wide_$schemas', force => true)");
 	}
 };
 

@@ -97,7 +97,7 @@ query($node, call('set_table', 'freed', '{"mask": null}'), database => 'own');
 is(exposed_by("DROP TABLE freed; CREATE TABLE freed $columns; " . call('add_table', 'freed'), 'own'),
 	'', 'nor if the mask was taken off before');
 
-query($node, q(CALL kafka.drop_pipeline('topics_own')), database => 'own');
+query($node, q(CALL kafka.drop_pipeline('topics_own', force => true)), database => 'own');
 is(query($node, 'SELECT count(*) FROM kafka.masked_topic', database => 'own'), '0', 'drop_pipeline() leaves nothing');
 
 #
@@ -173,7 +173,7 @@ SKIP:
 CREATE SCHEMA sent;
 CREATE TABLE leaf $columns;
 CREATE PUBLICATION by_schema FOR TABLE leaf, TABLES IN SCHEMA sent;
-CALL kafka.drop_pipeline('topics_all');
+CALL kafka.drop_pipeline('topics_all', force => true);
 SQL
 	create_pipeline($node, 'topics_schema', database => 'everything', publication => 'by_schema',
 		options => { tables => { leaf => { mask => { email => 'omit' } } } });

@@ -162,13 +162,13 @@ query($node, q(CALL kafka.resume('own_a')), database => 'elsewhere');
 is(query($node, q(SELECT count(*) FROM pg_shdepend WHERE objid = 'kafka.pipeline'::regclass AND refobjid = 'heir'::regrole), database => 'elsewhere'),
 	1, 'the owner of a definition that is resumed here can not be dropped');
 
-query($node, q(CALL kafka.drop_pipeline('own_a')));
+query($node, q(CALL kafka.drop_pipeline('own_a', force => true)));
 fails_with($node, 'DROP OWNED BY heir', qr/pipeline "own_c" belongs to it/, 'a role that has lost one of two pipelines still can not be dropped');
-query($node, q(CALL kafka.drop_pipeline('own_c')));
+query($node, q(CALL kafka.drop_pipeline('own_c', force => true)));
 query($node, 'DROP OWNED BY heir CASCADE');
 fails_with($node, 'DROP ROLE heir', qr/DETAIL:  \d+ objects in database elsewhere/, 'the same for a definition that was restored elsewhere');
 fails_with($node, 'DROP OWNED BY heir', qr/pipeline "own_a" belongs to it/, '… and is named there', 'elsewhere');
-query($node, "CALL kafka.drop_pipeline('$_')", database => 'elsewhere') foreach qw(own_a own_c);
+query($node, "CALL kafka.drop_pipeline('$_', force => true)", database => 'elsewhere') foreach qw(own_a own_c);
 query($node, 'DROP OWNED BY heir CASCADE', database => 'elsewhere');
 query($node, 'DROP ROLE heir');
 is(query($node, q(SELECT count(*) FROM pg_replication_slots) . q( WHERE slot_name LIKE 'tk\_%')), 0, 'no slot is left');
@@ -182,11 +182,11 @@ query($node, 'GRANT USAGE ON FOREIGN SERVER kafka TO pair');
 	my @calls = map { background_sql($node, "CALL kafka.create_pipeline('pair_$_', 'kafka')") } 1 .. 3;
 	ok($_->{run}->finish, 'three pipelines of a role are created at the same time') or diag $_->{errors} foreach @calls;
 }
-query($node, q(CALL kafka.drop_pipeline('pair_2')));
+query($node, q(CALL kafka.drop_pipeline('pair_2', force => true)));
 is(query($node, q(SELECT count(*) FROM pg_shdepend WHERE refobjid = 'pair'::regrole AND classid = 'pg_class'::regclass)), 1,
 	'one dependency for all pipelines of a role');
 query($node, 'GRANT SELECT ON kafka.pipeline TO pair');
-query($node, "CALL kafka.drop_pipeline('pair_$_')") foreach 1, 3;
+query($node, "CALL kafka.drop_pipeline('pair_$_', force => true)") foreach 1, 3;
 fails_with($node, 'REVOKE USAGE ON FOREIGN SERVER kafka FROM pair; REVOKE ALL ON FOREIGN DATA WRAPPER transactional_kafka FROM pair; DROP ROLE pair',
 	qr/DETAIL:  privileges for table kafka.pipeline\n*\z/, '… that takes no privilege along');
 query($node, 'DROP OWNED BY pair; DROP ROLE pair');

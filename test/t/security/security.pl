@@ -196,7 +196,7 @@ SELECT * FROM kafka.checkpoints;
 SELECT * FROM kafka.stat_pipelines;
 CALL kafka.pause('hers');
 CALL kafka.resume('hers');
-CALL kafka.drop_pipeline('hers');
+CALL kafka.drop_pipeline('hers', force => true);
 DROP TABLE evil.v;
 SQL
 unharmed('evil operators in the search_path of a caller');

@@ -76,7 +76,7 @@ subtest 'two servers write to one topic' => sub {
 	is_deeply(\@late, [], 'the records of each server are in commit order');
 	isnt(pipeline_field($eu, 'shards', 'progress_topic'), pipeline_field($us, 'shards', 'progress_topic'), 'each has its own progress topic');
 	is(query($_, 'SELECT count(*) FROM kafka.kafka_transactions WHERE orphan'), 0, 'and no orphans of the other') foreach $eu, $us;
-	query($_, q(CALL kafka.drop_pipeline('shards'))) foreach $eu, $us;
+	query($_, q(CALL kafka.drop_pipeline('shards', force => true))) foreach $eu, $us;
 	query($eu, 'DROP TABLE orders');
 };
 $us->stop;

@@ -33,11 +33,11 @@ subtest 'two databases write to the same topic' => sub {
 	is((wait_until { list_warnings('live') } 'a warning'), qq($shared "test"), 'the first one has a row for that topic');
 	is((wait_until { list_warnings('test') } 'a warning'), qq($shared "live"), 'and so has the second');
 
-	query($node, q(CALL kafka.drop_pipeline('sharing')), database => 'test');
+	query($node, q(CALL kafka.drop_pipeline('sharing', force => true)), database => 'test');
 	query($node, q(CALL kafka.pause('sharing'); CALL kafka.resume('sharing')), database => 'live');
 	is(list_warnings('live'), qq($shared "test"), 'the row outlasts the other pipeline, and a restart');
 	is(query($node, q(SELECT kafka.dismiss_warnings('sharing')), database => 'live'), 1, 'it can be dismissed');
-	query($node, q(CALL kafka.drop_pipeline('sharing')), database => 'live');
+	query($node, q(CALL kafka.drop_pipeline('sharing', force => true)), database => 'live');
 };
 
 subtest 'a pipeline for development after pg_upgrade' => sub {

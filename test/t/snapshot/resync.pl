@@ -39,7 +39,7 @@ if ($node->pg_version >= 15)
 	my @plain = consume_until('re_plain.public.a', 2);
 	is_deeply([ map { "$_->{key} $_->{payload} $_->{headers}->{'pg.op'} $_->{headers}->{'pg.last'}" } @plain ],
 		[ '{"id":1} {"id":1} r true', '{"id":3} {"id":3} r true' ], 'the copy goes by the column list and the row filter of the publication');
-	query($node, q(CALL kafka.drop_pipeline('re_plain'); DROP PUBLICATION a_part));
+	query($node, q(CALL kafka.drop_pipeline('re_plain', force => true); DROP PUBLICATION a_part));
 }
 
 #
@@ -102,7 +102,7 @@ create_noticed('CREATE TABLE after_part (id int PRIMARY KEY)', 'after_part');
 query($node, 'INSERT INTO part VALUES (2)');
 all_sent($node, 're_all');
 is_deeply([ events('re_all.public.part', 2) ], [ 'c 1', 'c 2' ], 'a partition with a topic of its own is not copied again when it is detached');
-query($node, q(CALL kafka.drop_pipeline('re_all'); DROP PUBLICATION everything));
+query($node, q(CALL kafka.drop_pipeline('re_all', force => true); DROP PUBLICATION everything));
 
 #
 # resync

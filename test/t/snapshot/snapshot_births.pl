@@ -22,7 +22,7 @@ $session->query_safe('COMMIT');
 $session->quit;
 settle($node, 'births');
 is(operations_of(consume('births.public.slow')), 'c1', 'a table whose creation spans the start of a worker is not copied');
-query($node, q(CALL kafka.drop_pipeline('births')));
+query($node, q(CALL kafka.drop_pipeline('births', force => true)));
 
 # An open transaction holds up the slot. The partition is empty when it joins, but not when the stream begins.
 query($node, 'CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY RANGE (id)');

@@ -86,7 +86,7 @@ set_failpoint($node, '');
 settle($node, 'sn_crash');
 $tables->stop_load;
 $tables->check('sn_crash');
-query($node, q(CALL kafka.drop_pipeline('sn_crash')));
+query($node, q(CALL kafka.drop_pipeline('sn_crash', force => true)));
 
 #
 # A synchronous standby that answers every 50 ms: commits are in the WAL long before others see them

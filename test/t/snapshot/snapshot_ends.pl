@@ -121,7 +121,7 @@ subtest 'a cancelled snapshot' => sub {
 	is_deeply(new_ends('held'), ['later CANCELLED'], 'consumers learn that rows are missing');
 };
 
-query($node, q(CALL kafka.drop_pipeline('held')));
+query($node, q(CALL kafka.drop_pipeline('held', force => true)));
 
 subtest 'an end is told once, wherever the worker fails' => sub {
 	foreach my $step (qw(snapshot-finished after-prepare-commit after-kafka-commit))
@@ -167,7 +167,7 @@ subtest 'bad calls' => sub {
 		'a table with the topic of the ends');
 };
 
-query($node, q(CALL kafka.drop_pipeline('ends')));
+query($node, q(CALL kafka.drop_pipeline('ends', force => true)));
 is(query($node, 'SELECT count(*) FROM kafka.snapshot_end'), '0', 'drop_pipeline() leaves nothing');
 
 done_testing();

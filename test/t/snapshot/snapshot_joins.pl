@@ -179,7 +179,7 @@ subtest 'publications that change amid open transactions' => sub {
 	$_->quit foreach @sessions;
 	await_copies('more', 'more');
 	compare('more', 'more.public.more', 'resync() after the publication has got more operations');
-	query($node, q(CALL kafka.drop_pipeline('more')));
+	query($node, q(CALL kafka.drop_pipeline('more', force => true)));
 };
 
 subtest 'tables that the stream has whole' => sub {
@@ -201,7 +201,7 @@ subtest 'tables that the stream has whole' => sub {
 	query($node, 'INSERT INTO added VALUES (2, 2)');
 	await_copies('own', 'added');
 	is(join(' ', sort(values_of('after.id', consume('own.public.added')))), '1 2', 'a row that is written after add_table() comes once');
-	query($node, q(CALL kafka.drop_pipeline('named')));
+	query($node, q(CALL kafka.drop_pipeline('named', force => true)));
 };
 
 subtest 'tables that leave and come back' => sub {
@@ -245,7 +245,7 @@ subtest 'tables that leave and come back' => sub {
 	set_failpoint($node, '');
 	$await->('public.long', 2);
 	compare('long', 'back.public.long', 'a table that was away during its copy');
-	query($node, q(CALL kafka.drop_pipeline('back')));
+	query($node, q(CALL kafka.drop_pipeline('back', force => true)));
 };
 
 # From PostgreSQL 19 on a publication of all tables can leave out some of them.
@@ -268,7 +268,7 @@ subtest 'tables that are excepted for a while' => sub {
 	settle($node, 'away');
 	query($node, "ALTER PUBLICATION pe SET ALL TABLES EXCEPT ($ours)");
 	$await->('excepted', 1, 'a table that was created meanwhile');
-	query($node, q(CALL kafka.drop_pipeline('away'); DROP PUBLICATION pe));
+	query($node, q(CALL kafka.drop_pipeline('away', force => true); DROP PUBLICATION pe));
 } if query($node, 'SHOW server_version_num') >= 190000;
 
 subtest 'set_table() before the copy' => sub {
@@ -368,7 +368,7 @@ subtest 'the option snapshot changes' => sub {
 	query($node, q(SELECT kafka.alter_pipeline('later', '{"snapshot": "initial"}')));
 	await_copies('later', 'later.t');
 	compare('later.t', 'later.later.t', 'from "none" to "initial": a table that is younger than the publication is copied');
-	query($node, q(CALL kafka.drop_pipeline('later')));
+	query($node, q(CALL kafka.drop_pipeline('later', force => true)));
 
 	my $log = -s $node->logfile;
 	query($node, 'CREATE TABLE never (id int PRIMARY KEY, v int); INSERT INTO never VALUES (1, 1)');
@@ -392,7 +392,7 @@ subtest 'a published table becomes a partition' => sub {
 	wait_until { logged($node, qr/pipeline "via" has copied table v.leaf:/) == 2 } 'its second copy';
 	await_copies('via', 'v.leaf');
 	compare('v.root', 'via.v.root', 'the topic of its root has its rows');
-	query($node, q(CALL kafka.drop_pipeline('via')));
+	query($node, q(CALL kafka.drop_pipeline('via', force => true)));
 };
 
 # The short tier has this in snapshot_states.pl, for a table that the pipeline had from the start.

@@ -58,7 +58,7 @@ foreach my $case ([ 'REINDEX TABLE large', 'large', 10 ], [ 'ALTER TYPE address 
 	$session->quit;
 	settle($node, $pipeline);
 	is(scalar(copied($pipeline, $table)), $rows, '… and the rows come once the session, which goes on with its migration, is done');
-	query($node, "CALL kafka.drop_pipeline('$pipeline')");
+	query($node, "CALL kafka.drop_pipeline('$pipeline', force => true)");
 }
 
 #
@@ -75,7 +75,7 @@ query($node, q(CALL kafka.pause('locks_type')));
 is(state($node, 'locks_type'), 'stopped', 'a pipeline that waits for the lock on a type can be paused');
 $session->query_safe('COMMIT');
 $session->quit;
-query($node, q(CALL kafka.drop_pipeline('locks_type')));
+query($node, q(CALL kafka.drop_pipeline('locks_type', force => true)));
 
 #
 # An UPDATE that gives a row a new key leaves its large value alone, and so the WAL doesn't have it

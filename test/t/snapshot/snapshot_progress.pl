@@ -55,7 +55,7 @@ subtest 'open transactions of another database' => sub {
 
 	$idle->finish;
 	query($node, q(ROLLBACK PREPARED 'elsewhere'), database => 'other');
-	query($node, q(CALL kafka.drop_pipeline('neighbour')));
+	query($node, q(CALL kafka.drop_pipeline('neighbour', force => true)));
 };
 
 my $standby = PlayedStandby->new($node);
@@ -89,7 +89,7 @@ SQL
 	query($node, 'ALTER SYSTEM RESET synchronous_standby_names');
 	$node->reload;
 	$writer->{run}->finish;
-	query($node, q(CALL kafka.drop_pipeline('applying')));
+	query($node, q(CALL kafka.drop_pipeline('applying', force => true)));
 };
 
 subtest 'a standby that is always five segments behind' => sub {

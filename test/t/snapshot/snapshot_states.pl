@@ -200,7 +200,7 @@ COMMIT
 SQL
 	$lock->quit;
 	settle($node, 'st_page');
-	query($node, q(CALL kafka.drop_pipeline('st_page')));
+	query($node, q(CALL kafka.drop_pipeline('st_page', force => true)));
 }
 is(logged($node, qr/flush request|flush past end/, $log), 0, 'a copy at the end of a page of the WAL flushes no more than there is');
 

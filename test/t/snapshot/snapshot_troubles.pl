@@ -34,7 +34,7 @@ query($node, q(CREATE TABLE wide (id int PRIMARY KEY, body text); INSERT INTO wi
 create_pipeline($node, 'tr_wide', tables => ['wide'], options => { snapshot => 'initial', undeliverable => 'dead_letter', topic_partitions => 1 });
 consume_until('tr_wide.dead_letter', 20);
 cmp_ok(peak_memory(worker_pid($node, 'tr_wide')), '<', 150_000, 'the large values of a block, 180 MB, take less memory');
-query($node, q(CALL kafka.drop_pipeline('tr_wide')));
+query($node, q(CALL kafka.drop_pipeline('tr_wide', force => true)));
 
 #
 # So is a row whose large value is damaged
@@ -87,7 +87,7 @@ consume_until('tr_giant.dead_letter', 1);
 query($node, 'UPDATE giant SET id = 3 WHERE id = 2');
 is_deeply([ map { value($_)->{op} . ' ' . $_->{key} . (value($_)->{reason} =~ /has large values of 10800000\d\d bytes/ ? ' is too large' : '') } consume_until('tr_giant.dead_letter', 2) ],
 	[ 'r {"id":2} is too large', 'u {"id":3} is too large' ], 'neither the copy nor an UPDATE reads values of more than 1 GB');
-query($node, q(CALL kafka.drop_pipeline('tr_giant')));
+query($node, q(CALL kafka.drop_pipeline('tr_giant', force => true)));
 
 #
 # A block that can't be read is left out by skip(), too

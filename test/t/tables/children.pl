@@ -122,7 +122,7 @@ query($node, q(SELECT kafka.set_table('heirs', 'events', '{"children": null}')))
 query($node, q(INSERT INTO late VALUES (10); INSERT INTO events VALUES (11)));
 unlike(operations_of(consume_until('heirs.public.events', sub { operations_of(@_) =~ /c11/ })), qr/10/, 'the option can be taken off');
 ok(has_kind('heirs', 'events', 'children_not_sent'), '... and the warning returns');
-query($node, q(CALL kafka.drop_pipeline('heirs')));
+query($node, q(CALL kafka.drop_pipeline('heirs', force => true)));
 
 #
 # Row filters are pgoutput's, which gets the rows as those of the parent.
@@ -152,7 +152,7 @@ INSERT INTO other_order VALUES ('secret', 0, 3, 3);
 SQL
 	is(operations_of(becomes('picked.public.picked', 'id=2,n=2 id=3,n=3', '... and for its changes')),
 		'r1 d1 c2 c3', '... and its TRUNCATE does not empty the parent');
-	query($node, q(CALL kafka.drop_pipeline('picked')));
+	query($node, q(CALL kafka.drop_pipeline('picked', force => true)));
 }
 
 #
@@ -192,7 +192,7 @@ query($node, q(SELECT kafka.alter_pipeline('converted', '{"children": null}'); I
 settle($node, 'converted');
 is(join(' ', sort { $a <=> $b } values_of('after.id', consume('converted.public.converted'))), '1 2',
 	'by default the old and new rows of a chunk are sent');
-query($node, q(CALL kafka.drop_pipeline('converted')));
+query($node, q(CALL kafka.drop_pipeline('converted', force => true)));
 
 query($node, 'INSERT INTO metrics VALUES (1); CREATE PUBLICATION everything FOR ALL TABLES');
 query($node, 'ALTER TABLE _timescaledb_catalog.hypertable REPLICA IDENTITY FULL');

@@ -100,7 +100,7 @@ my $trial = q(BEGIN; CALL kafka.create_pipeline('trial', 'kafka', options => '{"
 my %notices = map { $_ => ($node->psql('postgres', sprintf $trial, $_))[2] } qw(users public.users);
 like($notices{users}, qr/NOTICE:  no table matches/, 'a pattern that lacks the schema is noticed');
 unlike($notices{'public.users'}, qr/no table matches|ERROR/, '... and one that matches is not');
-query($node, q(CALL kafka.drop_pipeline('filtered')));
+query($node, q(CALL kafka.drop_pipeline('filtered', force => true)));
 
 #
 # The pipeline's own publications

@@ -93,7 +93,7 @@ query($node, q(SELECT kafka.alter_pipeline('swap_plain', '{"follow": null}')));
 is(tables_of($node, 'swap_plain'), join(' ', sort @tables), 'the option also takes in the tables that wait');
 becomes('swap_plain.renames.t', 'email=secret,id=1 email=secret,id=2 email=secret,id=3', '... and they are copied',
 	'email=secret,id=1');
-query($node, q(CALL kafka.drop_pipeline('swap_plain')));
+query($node, q(CALL kafka.drop_pipeline('swap_plain', force => true)));
 is(query($node, 'SELECT count(*) FROM kafka.vacated_name WHERE pipeline_id NOT IN (SELECT pipeline_id FROM kafka.pipeline)'),
 	'0', 'drop_pipeline() leaves no names');
 
@@ -160,7 +160,7 @@ INSERT INTO narrow VALUES ('secret', 1), ('secret', 2), ('secret', 3);
 SQL
 	has_no_secret('narrow', becomes('swap_own.public.narrow', 'id=1 id=3', 'columns and where are inherited'));
 }
-query($node, q(CALL kafka.drop_pipeline('swap_own')));
+query($node, q(CALL kafka.drop_pipeline('swap_own', force => true)));
 
 #
 # Only a table that the pipeline's owner may publish
@@ -179,7 +179,7 @@ is(tables_of($node, 'swap_kept'), '', '... and not published');
 query($node, 'ALTER TABLE kept OWNER TO keeper');
 becomes('swap_kept.public.kept', 'email=a,id=1', '... until it is handed over');
 is(kinds_of($node, 'swap_kept', 'kept'), '', '... which settles the warning');
-query($node, q(CALL kafka.drop_pipeline('swap_kept')));
+query($node, q(CALL kafka.drop_pipeline('swap_kept', force => true)));
 
 #
 # A publication FOR ALL TABLES sends the new table in any case. The pipeline is paused, so that all changes are decoded

@@ -116,7 +116,7 @@ foreach my $database ('reordered', is_check_all() ? 'jobs' : ())
 	run_client("$database: the options can be restored before their pipelines",
 		'pg_restore', '--exit-on-error', $orders{$database}, '-d', $node->connstr($database), $dump);
 	is(query($node, $options, database => $database), query($node, $options, database => 'shop'), '... all of them');
-	query($node, q(CALL kafka.drop_pipeline('dumps_own')), database => $database);
+	query($node, q(CALL kafka.drop_pipeline('dumps_own', force => true)), database => $database);
 	is(query($node, 'SELECT DISTINCT pipeline_id FROM kafka.pipeline_table', database => $database),
 		'2', 'drop_pipeline() deletes the options of its pipeline');
 }

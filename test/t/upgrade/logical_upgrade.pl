@@ -55,7 +55,7 @@ on($new, $_) foreach split /(?<=;)\n/, $take_over;
 on($new, 'INSERT INTO orders VALUES (4)');
 settle($new, 'logical_upgrade', database => 'shop');
 is_deeply([ values_of('after.id', consume('logical_upgrade.public.orders')) ], [ 1 .. 4 ], 'the topic has each row once');
-on($old, q(CALL kafka.drop_pipeline('logical_upgrade')));
+on($old, q(CALL kafka.drop_pipeline('logical_upgrade', force => true)));
 on($new, 'INSERT INTO orders VALUES (5)');
 settle($new, 'logical_upgrade', database => 'shop');
 is_deeply([ values_of('after.id', consume('logical_upgrade.public.orders')) ], [ 1 .. 5 ],

@@ -102,7 +102,7 @@ query($node, qq($resume; CALL kafka.pause('partial_chosen')), database => 'singl
 #
 copy_shop('batches', '--rows-per-insert=10', '-T', '"Audit log"');
 refuses_without_options('batches', 'resume() refuses after --rows-per-insert');
-query($node, q(CALL kafka.drop_pipeline('partial_chosen')), database => 'batches');
+query($node, q(CALL kafka.drop_pipeline('partial_chosen', force => true)), database => 'batches');
 is(query($node, 'SELECT count(*) FROM kafka.unrestored', database => 'batches'), 0, 'drop_pipeline() leaves no note');
 
 copy_shop('no_options', '--exclude-table-data=kafka.pipeline_table');

@@ -132,7 +132,7 @@ if ($keeps_slots)
 	is_deeply([ $output =~ /WARNING:  pipeline "(.*)" has not sent everything to Kafka/g ], [ 'rested', 'pushed' ],
 		'… and names it, like a pipeline whose slot somebody has advanced');
 	$old->start;
-	query($old, q(CALL kafka.drop_pipeline('pushed')));
+	query($old, q(CALL kafka.drop_pipeline('pushed', force => true)));
 }
 query($old, q(CALL kafka.resume('rested')));
 is_sent('rested', [ 1, 2 ]);

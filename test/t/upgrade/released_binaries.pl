@@ -313,7 +313,7 @@ sub continue_state_of_1_4
 	query($node, "CALL kafka.resume('${tag}_described')");
 	is((wait_until { query($node, $kinds) } 'a warning'),
 		'key_changed', 'the loss of a schema that only the old library has written is noticed');
-	query($node, "CALL kafka.drop_pipeline('${tag}_described')");
+	query($node, "CALL kafka.drop_pipeline('${tag}_described', force => true)");
 	return;
 }
 
@@ -348,7 +348,7 @@ sub continue_state_of_1_5
 	is_deeply([ values_of('after', consume("${tag}_ruled.public.ruled")) ],
 		[ { id => 1, email => 'email', phone => 'phone' }, { id => 2, contact => 'email', phone => 'clear' } ],
 		'a removed rule holds for the backlog, and a renamed column stays hidden');
-	query($node, "CALL kafka.drop_pipeline('${tag}_ruled')");
+	query($node, "CALL kafka.drop_pipeline('${tag}_ruled', force => true)");
 	return;
 }
 
@@ -377,7 +377,7 @@ sub continue_state_of_1_6
 	query($node, qq(SELECT kafka.set_table('${tag}_revealed', 'revealed', '{"mask": {"email": "omit"}}')));
 	like(query($node, "SELECT reason FROM kafka.warnings WHERE pipeline = '${tag}_revealed' AND kind = 'rule_lost'"),
 		qr/in clear: "city"$/, 'the warning rule_lost lasts for the column on which nothing has decided');
-	query($node, "CALL kafka.drop_pipeline('${tag}_revealed')");
+	query($node, "CALL kafka.drop_pipeline('${tag}_revealed', force => true)");
 	return;
 }
 
@@ -424,7 +424,7 @@ SQL
 		'table_rules masks an old table and a new one');
 	is(query($node, q(SELECT count(*) FROM kafka.pipeline_tables WHERE "table" = 'later.cards_1'::regclass)),
 		0, 'the detached partition of an excluded table stays out');
-	query($node, "CALL kafka.drop_pipeline('${tag}_later')");
+	query($node, "CALL kafka.drop_pipeline('${tag}_later', force => true)");
 	return;
 }
 
@@ -643,7 +643,7 @@ SQL
 			'… and with the options that the update gives');
 	}
 
-	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 	query($node, "SET client_min_messages = error; CALL kafka.resume('$name')", database => 'restored');
 	query($node, "SELECT kafka.wait_for_snapshots('$name'); INSERT INTO $name VALUES (3, 'secret'); "
 		  . "SELECT kafka.checkpoint('$name')", database => 'restored');

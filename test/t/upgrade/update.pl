@@ -68,7 +68,8 @@ is(query($node, $left), 'a t|0', '… which corrects both');
 is(query($node, 'SELECT pipeline, (statistics).pipeline FROM states, history'),
 	'kept|kept', 'a view on one of its views stays, and so does a column of such a row type');
 is(scalar @$grants, 5, 'pg_dump has had the grants of the administrator');
-is_deeply(list_dumped_grants('postgres'), $grants, '… and still has them');
+is_deeply(list_dumped_grants('postgres'), [ map { s/drop_pipeline\(IN pipeline name\K/, IN force boolean/r } @$grants ],
+	'… and still has them');
 query($node, "ALTER DEFAULT PRIVILEGES GRANT ALL ON $_ TO app", database => 'granting') foreach qw(FUNCTIONS TABLES);
 query($node, $update, database => 'granting');
 is( query($node, q(SELECT has_table_privilege('app', 'kafka.snapshot', 'SELECT'),

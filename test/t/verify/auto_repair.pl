@@ -225,7 +225,7 @@ TRUNCATE aside.listed;
 SQL
 	warnings_become($node, qq(aside.listed truncated: $only_copy lacks "partition_removed"), 'a TRUNCATE is left');
 	is(scalar(grep { !defined $_->{payload} } consume('listing.aside.listed')), 0, '... without a delete');
-	query($node, q(CALL kafka.drop_pipeline('listing')));
+	query($node, q(CALL kafka.drop_pipeline('listing', force => true)));
 };
 
 subtest 'keys stay after skip() has left out the changes of a table' => sub {
@@ -240,7 +240,7 @@ subtest 'keys stay after skip() has left out the changes of a table' => sub {
 	warnings_become($node, qr/\Aaside.clashing truncated: stale keys stay, .* skipped transactions\z/,
 		'a TRUNCATE is left');
 	is(scalar(grep { !defined $_->{payload} } consume('skips.aside.clashing')), 0, '... without a delete');
-	query($node, q(CALL kafka.drop_pipeline('skips')));
+	query($node, q(CALL kafka.drop_pipeline('skips', force => true)));
 };
 
 subtest 'no warning is left of a table that is gone' => sub {
@@ -269,7 +269,7 @@ subtest 'keys stay that a topic had before the first record of the pipeline' => 
 		options => { topic_partitions => 3, source_name => 'auto', tables => \%topics });
 	query($node, "INSERT INTO aside.$_ SELECT generate_series(1, 9)") foreach @used;
 	settle($node, 'other');
-	query($node, q(CALL kafka.drop_pipeline('other')));
+	query($node, q(CALL kafka.drop_pipeline('other', force => true)));
 	query($node, q(DELETE FROM kafka.written_topic WHERE topic LIKE 'used.%'));
 	my $no_rows = $node->pg_version >= 15 ? '"where": "id > 9"' : '"operations": ["update", "delete"]';
 	query($node, <<"SQL");

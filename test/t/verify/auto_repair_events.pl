@@ -53,7 +53,7 @@ FROM kafka.warning w JOIN kafka.pipeline_tables t USING (topic) WHERE pipeline =
 SQL
 	query($node, "CALL kafka.repair('$name', '$name.$_', delete_stale => true)") foreach qw(b c);
 	is_mirrored($node, "$name.$name.$_", "TABLE $name.$_", "... and table $_ equals its topic") foreach qw(a b c d2);
-	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 }
 
 #
@@ -118,7 +118,7 @@ warnings_become($node, qr/\A(?:late truncated: .* before the pipeline's first re
 is_mirrored($node, 'events.public.late', 'SELECT 1 AS id', '... and only the key from the lost history stays');
 query($node, q(CALL kafka.repair('events', 'late', delete_stale => true)));
 is_mirrored($node, 'events.public.late', 'TABLE late', '... until a call deletes it');
-query($node, q(CALL kafka.drop_pipeline('events')));
+query($node, q(CALL kafka.drop_pipeline('events', force => true)));
 
 #
 # A copy of a database, and its drop while a repair holds a table

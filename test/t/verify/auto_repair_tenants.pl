@@ -91,7 +91,7 @@ $name.same truncated: $only_copy lacks "replaced"
 END
 	is(join(' ', list_deleted_keys("tenants.$name")),
 		'{"id":2,"shop":"fresh"}', '... so that no other key is deleted');
-	query($node, "CALL kafka.drop_pipeline('$name')");
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 }
 
 # A table takes the name of one that has left without a call or a command of its own.
@@ -122,7 +122,7 @@ foreach my $table (@tables)
 warnings_become($node, join('', map { qq($_ replaced: $only_copy lacks "replaced"\n) } @tables),
 	'the successors of tables that have left a publication get a warning');
 is(scalar(list_deleted_keys('tenants.successors')), 0, '... and no delete');
-query($node, q(CALL kafka.drop_pipeline('successors')));
+query($node, q(CALL kafka.drop_pipeline('successors', force => true)));
 
 # A tenant is replaced within one transaction, and another while the pipeline doesn't know its tag yet.
 query($node, <<'SQL');
@@ -186,7 +186,7 @@ my $old_keys = 'stale keys stay, because they may be the old keys of rows that h
 warnings_become($node, qr/\A(swap[.](atonce|behind|late|stays) \w+: stale keys stay.*[^.]\n)+swap[.]stays \w+: $old_keys\z/,
 	'the warnings stay when the tags change');
 is(join(' ', grep { !/new_/ } list_deleted_keys('tenants.swap')), '', '... and no key with an earlier tag is deleted');
-query($node, q(CALL kafka.drop_pipeline('swap')));
+query($node, q(CALL kafka.drop_pipeline('swap', force => true)));
 is(query($node, 'SELECT count(*) FROM kafka.written_tag'), 0, 'a dropped pipeline leaves no tags');
 
 # The same holds for a topic that a table has for itself.
@@ -210,7 +210,7 @@ query($node, 'TRUNCATE alone, unseen');
 warnings_become($node, join('', map { qq($_ truncated: $only_copy lacks "replaced"\n) } qw(alone unseen)),
 	'... and keeps its keys, also if it was unpublished first');
 is(scalar(list_deleted_keys(map { "alone.public.$_" } qw(alone unseen))), 0, '... and gets no delete');
-query($node, q(CALL kafka.drop_pipeline('alone')));
+query($node, q(CALL kafka.drop_pipeline('alone', force => true)));
 
 SKIP:
 {

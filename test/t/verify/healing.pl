@@ -75,7 +75,7 @@ subtest 'a nightly swap' => sub {
 		warnings_become($node, '', "swap $night heals, although the new table always has the same name at first");
 		is_mirrored($node, 'night.night.t', 'TABLE night.t', '... and the topic has its rows');
 	}
-	query($node, q(CALL kafka.drop_pipeline('night')));
+	query($node, q(CALL kafka.drop_pipeline('night', force => true)));
 };
 
 subtest 'a slow repair' => sub {

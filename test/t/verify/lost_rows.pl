@@ -58,7 +58,7 @@ SQL
 	is(query($node, 'SELECT count(*) FROM kafka.kept_keys'), 0, 'the events end when the topic equals its tables');
 };
 
-query($node, q(CALL kafka.drop_pipeline('proof')));
+query($node, q(CALL kafka.drop_pipeline('proof', force => true)));
 
 subtest 'skip() of a single row loses none' => sub {
 	query($node, create_sql('large') . 'ALTER TABLE large ADD v text, REPLICA IDENTITY FULL');
@@ -72,7 +72,7 @@ subtest 'skip() of a single row loses none' => sub {
 	}
 	warnings_become($node, '', 'so the delete that it has left out is made up for');
 	is(list_deleted_keys('proof_skip.public.large'), '{"id":1}', '... in the topic');
-	query($node, q(CALL kafka.drop_pipeline('proof_skip')));
+	query($node, q(CALL kafka.drop_pipeline('proof_skip', force => true)));
 };
 
 subtest 'an unlogged child' => sub {
@@ -87,7 +87,7 @@ subtest 'an unlogged child' => sub {
 		'is not compared');
 	query($node, q(CALL kafka.repair('proof_child', delete_stale => true)));
 	is(list_deleted_keys($topic), '', '... so neither auto_repair nor a call deletes its keys');
-	query($node, q(CALL kafka.drop_pipeline('proof_child')));
+	query($node, q(CALL kafka.drop_pipeline('proof_child', force => true)));
 };
 
 subtest 'skip() of a table that has another topic' => sub {
@@ -113,7 +113,7 @@ SQL
 	}
 	warnings_become($node, qr/given replaced: $history.*moved replaced: $history/s, 'counts for its former topic too');
 	is(list_deleted_keys(qw(proof_moved.public.moved proof_given)), '', '... so keys stay there');
-	query($node, q(CALL kafka.drop_pipeline('proof_moved')));
+	query($node, q(CALL kafka.drop_pipeline('proof_moved', force => true)));
 };
 
 subtest 'unlogged tables' => sub {

@@ -47,7 +47,7 @@ sub replay
 	  . grep({ defined } values %kept) . ' keys';
 }
 
-sub drop { return query($node, "CALL kafka.drop_pipeline('$name')"); }
+sub drop { return query($node, "CALL kafka.drop_pipeline('$name', force => true)"); }
 
 my $mended = 'delete delete delete row row row; 3 keys';
 my @variants = (

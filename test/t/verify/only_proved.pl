@@ -66,7 +66,7 @@ follow_hint_of(@$_) foreach [qw(reloaded truncated)], [qw(widened column_added)]
 is(query($node, 'TABLE kafka.warnings'), '', 'the hints end the warnings');
 is_mirrored($node, 'proved_aged.public.widened', 'TABLE widened', 'the hint of a new column sends the expired rows');
 is(verify($node, 'proved_aged', 'reloaded'), 'equal: 1 matching', 'the user has vouched for the consumers');
-query($node, q(CALL kafka.drop_pipeline('proved_aged')));
+query($node, q(CALL kafka.drop_pipeline('proved_aged', force => true)));
 
 #
 # Renamed tables
@@ -107,7 +107,7 @@ query($node, q(SELECT kafka.set_table('proved_names', 'r_far.moved', '{"topic": 
 follow_hint_of('r.cards_2', 'table_gone');
 is(query($node, $left), 'r.back_2 r.queue r.twice r_old.inside',
 	'such a warning ends by its hint, or when a table gets that topic');
-query($node, q(CALL kafka.drop_pipeline('proved_names')));
+query($node, q(CALL kafka.drop_pipeline('proved_names', force => true)));
 
 #
 # Tables and columns that are not sent
@@ -164,12 +164,12 @@ query($node, $_) foreach 'ALTER TABLE u.plain DROP scan, DROP pages', 'ALTER TAB
   q(SELECT kafka.alter_pipeline('proved', '{"exclude": "u[.](unlogged|keyless)"}'));
 is(list_results(), join("\n", map { "u.$_ equal" } qw(hidden lines mail parent plain)),
 	'what the user has left out does not count');
-query($node, q(CALL kafka.drop_pipeline('proved')));
+query($node, q(CALL kafka.drop_pipeline('proved', force => true)));
 
 query($node, q(CREATE TABLE spans (id int PRIMARY KEY, at pg_lsn); INSERT INTO spans VALUES (1, '0/1')));
 create_pipeline($node, 'proved_types', tables => ['spans'], options => { scalars => 'debezium' });
 is(verify($node, 'proved_types', 'spans'), 'incomplete: 1 matching', 'a column that has no field is not equal');
-query($node, q(CALL kafka.drop_pipeline('proved_types')));
+query($node, q(CALL kafka.drop_pipeline('proved_types', force => true)));
 
 #
 # Placeholders

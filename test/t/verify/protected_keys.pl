@@ -45,7 +45,7 @@ subtest 'two shards have the same names for their pipeline, database and table' 
 	query($eu, 'TRUNCATE orders');
 	warnings_become($eu, "orders truncated: $others", 'the warning of a TRUNCATE stays, and says why');
 	is(list_deleted('shards.public.orders'), '{"id":1} {"id":3}', 'the shard deletes only the keys that it wrote last');
-	query($_, q(CALL kafka.drop_pipeline('shards'); DROP TABLE orders)) foreach $eu, $us;
+	query($_, q(CALL kafka.drop_pipeline('shards', force => true); DROP TABLE orders)) foreach $eu, $us;
 };
 
 subtest 'the pipeline has got other producer ids, as after an idle week' => sub {
@@ -57,7 +57,7 @@ subtest 'the pipeline has got other producer ids, as after an idle week' => sub 
 	query($eu, 'TRUNCATE idle');
 	warnings_become($eu, '', 'a TRUNCATE heals');
 	is(list_deleted('idle.public.idle'), '{"id":1} {"id":2}', 'the keys of both producers are deleted');
-	query($eu, q(CALL kafka.drop_pipeline('idle'); DROP TABLE idle));
+	query($eu, q(CALL kafka.drop_pipeline('idle', force => true); DROP TABLE idle));
 };
 
 subtest 'keys of an old form' => sub {
@@ -94,7 +94,7 @@ END
 
 	follow_hint($eu, query($eu, q(SELECT hint FROM kafka.warnings WHERE "table" = 'links'::regclass)), [qr/repair/]);
 	is_mirrored($eu, 'forms.public.links', 'TABLE links', 'the hint of a new key works');
-	query($eu, q(CALL kafka.drop_pipeline('forms'); DROP TABLE ) . join ', ', @tables);
+	query($eu, q(CALL kafka.drop_pipeline('forms', force => true); DROP TABLE ) . join ', ', @tables);
 };
 
 subtest 'a restored dump has the topic of its original' => sub {

@@ -204,7 +204,7 @@ terminate_worker($node, $name);
 $open->quit;
 settle($node, $name);
 is_deeply([ values_of('after.id', consume("$name.public.mend_other")) ], [ 1 .. 300 ], '... and they send each row once');
-query($node, "CALL kafka.drop_pipeline('$name')");
+query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 
 #
 # The end of a process, and a crash of the server, at each step
@@ -278,7 +278,7 @@ is_deeply(
 	[ sort split /\n/, query($node, "SELECT id, v FROM $name WHERE v = 7 OR id > 200") ],
 	'the rows that were changed or inserted in the gap are sent');
 ok((grep { $_->{partition} > 0 } @rows), '... to the partitions that their keys have now');
-query($node, "CALL kafka.drop_pipeline('$name')");
+query($node, "CALL kafka.drop_pipeline('$name', force => true)");
 
 #
 # Rows that can't be sent

@@ -66,7 +66,7 @@ warnings_become($node,
 	qr/\A(?:\w+ column_added: 3 rows were not .*found\n\w+ partition_removed: .* lacks "partition_removed"\n?){2}\z/,
 	'a dropped partition asks for no repair, even after a comparison has found no stale key');
 is(list_ids("spared_aged.public.$_"), 'c6 r6', "the topic of $_ gets no old row") foreach qw(aged verified);
-query($node, q(CALL kafka.drop_pipeline('spared_aged')));
+query($node, q(CALL kafka.drop_pipeline('spared_aged', force => true)));
 
 # After a new key the repair sends all rows, and the warning stays only for the stale keys.
 query($node, 'CREATE TABLE rekeyed (id int PRIMARY KEY, n int); INSERT INTO rekeyed SELECT generate_series(1, 3), 0');
@@ -83,7 +83,7 @@ is(list_ids('spared_rekeyed.public.rekeyed'), 'c4 r4', 'a warning whose rows wer
 query($node, q(SELECT kafka.alter_pipeline('spared_rekeyed', '{"auto_repair": "all"}')));
 warnings_become($node, qr/\Arekeyed key_changed: the topic has lost its oldest records.*found\z/,
 	'other options bring another repair, which finds none of the old keys because they have expired');
-query($node, q(CALL kafka.drop_pipeline('spared_rekeyed')));
+query($node, q(CALL kafka.drop_pipeline('spared_rekeyed', force => true)));
 
 # An unlogged partition changes after its warning, so the first repair is not the last one.
 query($node, <<'SQL');
@@ -101,7 +101,7 @@ query($node, $_) foreach 'UPDATE frail SET n = 1 WHERE id = 2; INSERT INTO frail
 warnings_become($node, '', 'SET LOGGED brings another repair');
 is(value((grep { $_->{key} eq '{"id":2}' } consume('spared_frail.public.frail'))[-1])->{after}{n}, 1,
 	'the topic gets what has changed in the unlogged partition');
-query($node, q(CALL kafka.drop_pipeline('spared_frail')));
+query($node, q(CALL kafka.drop_pipeline('spared_frail', force => true)));
 
 # The topic has the keys 1 and 3, and only a placeholder for the body of 3.
 query($node, <<'SQL');
@@ -119,7 +119,7 @@ warnings_become($node, qr/\Apruned partition_removed: 3 rows were not sent.*foun
 	'even with auto_delete the warning of a dropped partition stays, because one of its keys has expired');
 is(verification($node, 'spared_pruned', 'pruned'), 'expired: 3 expired, 1 deleted',
 	'the repair after a dropped partition deletes its keys, and sends no expired row');
-query($node, q(CALL kafka.drop_pipeline('spared_pruned')));
+query($node, q(CALL kafka.drop_pipeline('spared_pruned', force => true)));
 
 if ($node->pg_version >= 15)
 {

@@ -42,7 +42,7 @@ SQL
 	return;
 }
 
-sub end_case { return query($node, "CALL kafka.drop_pipeline('$name')"); }
+sub end_case { return query($node, "CALL kafka.drop_pipeline('$name', force => true)"); }
 
 sub alter
 {

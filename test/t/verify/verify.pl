@@ -78,7 +78,7 @@ SQL
 	is(repair($node, $table, $table), "$whole: 18 matching, 2 damaged_records, 18 repaired", '… and sent');
 	is(query($node, "SELECT kind FROM kafka.warnings WHERE pipeline = '$table'"),
 		$options->{scalars} ? 'value_nulled' : '', '… which settles its warning');
-	query($node, "SET client_min_messages = error; CALL kafka.drop_pipeline('$table')");
+	query($node, "SET client_min_messages = error; CALL kafka.drop_pipeline('$table', force => true)");
 }
 is(query($node, 'SELECT count(*) FROM kafka.verification'), 0, 'the results go with their pipelines');
 

@@ -121,7 +121,7 @@ my $lock = $node->background_psql('postgres');
 $lock->query_safe('BEGIN; LOCK TABLE unsent');
 $call = background_sql($node, q(CALL kafka.verify('vc')));
 wait_until { query($node, 'SELECT count(*) FROM pg_locks WHERE NOT granted') } 'the verifier to wait for the lock';
-query($node, q(SET client_min_messages = error; CALL kafka.drop_pipeline('vc')));
+query($node, q(SET client_min_messages = error; CALL kafka.drop_pipeline('vc', force => true)));
 $lock->quit;
 $call->{run}->finish;
 like($call->{errors}, qr/ERROR: .*pipeline.* was dropped/, 'a pipeline that is dropped meanwhile ends the call');

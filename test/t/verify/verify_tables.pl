@@ -125,7 +125,7 @@ is(repair($node, 'vt_bare', 'bare', delete_stale => 1), 'different: 3 matching, 
 query($node, q(SELECT kafka.alter_pipeline('vt_bare', '{"origin": "none"}'); SELECT pg_replication_origin_create('peer')));
 query($node, q(SELECT pg_replication_origin_session_setup('peer'); INSERT INTO bare VALUES (18)));
 like(verify($node, 'vt_bare', 'bare'), qr/^no verdict: .*the option origin/, 'replicated changes that are left out are not mended');
-query($node, q(CALL kafka.drop_pipeline('vt_bare')));
+query($node, q(CALL kafka.drop_pipeline('vt_bare', force => true)));
 
 #
 # Records that others have written

@@ -37,7 +37,7 @@ sub run
 create_server($node);
 query($node, join '', map { "CREATE TABLE $_ (id int PRIMARY KEY); INSERT INTO $_ VALUES (1);" } @tables);
 create_pipeline($node, 'vacant', tables => \@tables, options => { topic_partitions => 1 });
-query($node, q(CALL kafka.drop_pipeline('vacant')));
+query($node, q(CALL kafka.drop_pipeline('vacant', force => true)));
 delete_topic($_) foreach qw(deleted remade joins_early);
 create_topic('vacant.public.remade');
 is(KafkaRequest::empty_partition(broker(), 'vacant.public.emptied'), 0, 'a topic loses all its records');

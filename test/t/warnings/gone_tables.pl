@@ -119,7 +119,7 @@ is( query($node, 'SELECT min(reason) FROM kafka.warnings'),
 	'TRUNCATE of public.year_1 is not sent, so its rows stay in the topic of table public.year_1; '
 	  . 'the table no longer has that topic',
 	'... and the reason says both');
-query($node, q(CALL kafka.drop_pipeline('gone')));
+query($node, q(CALL kafka.drop_pipeline('gone', force => true)));
 
 query($node, <<'SQL');
 CREATE TABLE months (id int PRIMARY KEY) PARTITION BY LIST (id);

@@ -187,7 +187,7 @@ sub try_cases
 		  grep { $remedies{ $_->{kind} } =~ /DEFINITION|DISMISS/ || $_->{kind} =~ /truncated|partition_removed/ } @cases);
 	is($results{ $_->{oid} } // '', $_->{result}, "$_->{name}, $_->{policy}: the result of verify()") foreach @cases;
 	is(state($node, $pipeline, %in), 'running', "$pipeline runs");
-	run("CALL kafka.drop_pipeline('$pipeline')");
+	run("CALL kafka.drop_pipeline('$pipeline', force => true)");
 	return;
 }
 
@@ -371,7 +371,7 @@ sub try_clone
 	settle($node, $pipeline, %in);
 	is(run(q(SELECT kind FROM kafka.warnings WHERE "table" = 't'::regclass)), '', 'the hints of a clone work');
 	check_topic('topic_shared');
-	query($node, "CALL kafka.drop_pipeline('$pipeline')", %$_) foreach \%in, \%original;
+	query($node, "CALL kafka.drop_pipeline('$pipeline', force => true)", %$_) foreach \%in, \%original;
 	return;
 }
 

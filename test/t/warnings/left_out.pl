@@ -76,7 +76,7 @@ shows('outbox skipped', '... which a repair does not settle, unlike those of the
 query($node, q(INSERT INTO outbox (id, payload) VALUES (2, repeat('x', 200000))));
 shows('outbox skipped', 'a single event that is left out has the same warning');
 
-query($node, q(CALL kafka.drop_pipeline('left_out'); CREATE TABLE visits (id int PRIMARY KEY)));
+query($node, q(CALL kafka.drop_pipeline('left_out', force => true); CREATE TABLE visits (id int PRIMARY KEY)));
 create_pipeline($node, 'left_keyless', tables => ['visits']);
 query($node, $_) foreach q(SELECT kafka.set_table('left_keyless', 'visits', '{"operations": "insert"}')),
   'ALTER TABLE visits DROP CONSTRAINT visits_pkey', 'INSERT INTO visits VALUES (1)';

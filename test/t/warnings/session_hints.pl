@@ -64,7 +64,7 @@ is(query($node, 'UPDATE full_before SET n = 1 RETURNING n'), 1, '... also if it 
 follow_warning_hint($node, 'full_before', 'no_key', [qr/generated_columns/]) if $node->pg_version >= 18;
 query($node, 'UPDATE full_before SET n = 2');
 is(last_row('said_later', 'full_before')->{n}, 2, '... and without a primary key another hint has it sent');
-query($node, q(CALL kafka.drop_pipeline('said_later')));
+query($node, q(CALL kafka.drop_pipeline('said_later', force => true)));
 
 SKIP:
 {
@@ -110,7 +110,7 @@ query($node, 'CREATE TABLE theirs (id int); INSERT INTO theirs VALUES (1); CREAT
 my @said = hints_of(q(CALL kafka.create_pipeline('said_theirs', 'kafka', publication => 'theirs')));
 follow_hint($node, (grep { /replica identity/ } @said)[0], [qr/set_replica_identity/]);
 is(query($node, 'UPDATE theirs SET id = 2 RETURNING id'), 2, "a table of the user's publication takes updates again");
-query($node, q(CALL kafka.drop_pipeline('said_theirs')));
+query($node, q(CALL kafka.drop_pipeline('said_theirs', force => true)));
 
 my $sent = q(SELECT "table" FROM kafka.pipeline_tables WHERE "table"::text ~ 'pay|in_a' ORDER BY "table"::text);
 query($node, 'CREATE TABLE pay_1 (id int PRIMARY KEY); CREATE TABLE pay_2 (LIKE pay_1 INCLUDING ALL)');

@@ -75,7 +75,7 @@ query($node, q(SELECT kafka.resync('settled')));
 settle($node, 'settled');
 is(read_field($_, 'new'), '1 2', "a resync brings the new field of $_") foreach qw(later together);
 is(query($node, 'SELECT count(*) FROM kafka.warnings'), 0, '... and leaves no warning');
-query($node, q(CALL kafka.drop_pipeline('settled')));
+query($node, q(CALL kafka.drop_pipeline('settled', force => true)));
 
 #
 # Stale keys belong to the topic. The pipeline has written nothing yet, but it will.
@@ -128,7 +128,7 @@ is(kinds_of($node, 'stale'), 'table_gone', '... whose warning stays');
 # Stale keys outlast a pipeline too.
 #
 my $create = q(CALL kafka.create_pipeline('stale_anew', 'kafka', tables => '{anew, unwritten}'));
-my $drop = q(CALL kafka.drop_pipeline('stale_anew'));
+my $drop = q(CALL kafka.drop_pipeline('stale_anew', force => true));
 my $kinds = q(SELECT string_agg("table" || ' ' || kind, ', ') FROM kafka.warnings WHERE pipeline = 'stale_anew');
 
 query($node, 'CREATE TABLE anew (id int PRIMARY KEY); CREATE TABLE unwritten (LIKE anew INCLUDING ALL)');

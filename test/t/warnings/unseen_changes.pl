@@ -52,7 +52,7 @@ foreach my $way (sort keys %ways)
 	}
 	query($node, "CREATE TABLE @ (id int PRIMARY KEY); $join; $leave; $join" =~ s/@/${way}_empty/gr =~ s/#/9/gr);
 	is(kinds_of($node, $pipeline, "${way}_empty"), '', "$way: a table that never had a row gets none");
-	query($node, "CALL kafka.drop_pipeline('$pipeline')");
+	query($node, "CALL kafka.drop_pipeline('$pipeline', force => true)");
 }
 
 subtest 'a table that is filled while it is away, without snapshots' => sub {
@@ -62,7 +62,7 @@ subtest 'a table that is filled while it is away, without snapshots' => sub {
 	settle($node, 'unseen_none');
 	query($node, 'ALTER PUBLICATION uncopied ADD TABLE uncopied');
 	like(kinds_of($node, 'unseen_none', 'uncopied'), qr/rows_missing/, 'has a warning');
-	query($node, q(CALL kafka.drop_pipeline('unseen_none')));
+	query($node, q(CALL kafka.drop_pipeline('unseen_none', force => true)));
 };
 
 subtest 'rows that are loaded before their key' => sub {
@@ -78,7 +78,7 @@ subtest 'rows that are loaded before their key' => sub {
 	follow_hint($node, query($node, 'SELECT hint FROM kafka.warnings'),
 		[ [ qr/consumers discard .* records without a key/, 'SELECT 1' ], qr/dismiss_warnings/ ]);
 	is(verify($node, 'unseen_keys', 'loaded'), 'equal: 2 matching', '... until the hint is followed');
-	query($node, q(CALL kafka.drop_pipeline('unseen_keys')));
+	query($node, q(CALL kafka.drop_pipeline('unseen_keys', force => true)));
 };
 
 subtest 'schemas are swapped without a lock' => sub {
