@@ -180,7 +180,7 @@ CALL kafka.pause('regress_gone');
 CALL kafka.resume('regress_gone');
 \echo :SQLSTATE
 SELECT state, reason, hint FROM kafka.pipelines WHERE pipeline = 'regress_gone';
-CALL kafka.drop_pipeline('regress_gone');
+CALL kafka.drop_pipeline('regress_gone', force => true);
 
 -- drop_pipeline() leaves nothing behind, and neither does DROP EXTENSION after it.
 CALL kafka.drop_pipeline('regress_shop');
