@@ -33,6 +33,9 @@ SELECT set_rules('[{"pattern": ".*", "mask": "hash"}]');
 \set VERBOSITY default
 SELECT kafka.unmask('regress_rules', 'users', '{pin}');
 
+-- sql/mistyped_patterns.sql has the refusals of patterns that match nothing.
+SET transactional_kafka.check_patterns = off;
+
 -- Each of these patterns matches users.pin, however it begins.
 CREATE FUNCTION hides_pin(pattern text) RETURNS boolean LANGUAGE sql AS $$
 	SELECT set_rules(jsonb_build_array(jsonb_build_object('pattern', pattern, 'mask', 'omit')));

@@ -134,8 +134,10 @@ DROP TABLE pay_2, pay_5, pay_6;
 \set VERBOSITY terse
 CREATE PUBLICATION ruled FOR ALL TABLES WITH (publish = 'insert');
 \set VERBOSITY default
+SET transactional_kafka.check_patterns = off;
 CALL kafka.create_pipeline('regress_ta', 'kafka', publication => 'ruled',
 	options => replace(:'options', '_tp', '_ta')::jsonb);
+RESET transactional_kafka.check_patterns;
 CREATE TABLE pay_7 AS SELECT 7 AS id, '4717' AS card_number;
 CREATE TABLE pay_8 AS SELECT 8 AS id, '4718' AS card;
 SELECT * FROM records('regress_ta.pay');

@@ -25,6 +25,7 @@
 #include "server/runtime/registry.h"
 #include "sql/api/servers.h"
 #include "sql/api/upgrade.h"
+#include "sql/check/pattern_review.h"
 #include "sql/ddl/commit.h"
 #include "sql/ddl/hooks.h"
 
@@ -39,6 +40,7 @@ _PG_init(void)
 	tk_servers_init();
 	tk_define_mode_setting();
 	tk_define_default_setting();
+	tk_define_patterns_setting();
 	if (!process_shared_preload_libraries_in_progress)
 		return;
 

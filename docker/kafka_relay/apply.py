@@ -56,7 +56,7 @@ def change_pipeline(step: PipelineStep, permission: Permission) -> None:
         raise_all(permission.judge(objections))
         step.remember_options()
     for warning in outcome.warnings:
-        log(format_message("WARNING", warning.message, warning.detail, warning.hint))
+        log(warning.format("WARNING"))
 
 
 def await_backlog(session: Session) -> None:

@@ -245,7 +245,7 @@ class Converter:
                               hint='Write "key: value", with a space. Put a name that has : or = in quotes.')
             if key in members:
                 raise Problem(f'{place}: the key "{key}" is given twice', f"The first is at {members[key].place}.")
-            if key == "<<":
+            if key == "<<" and name.is_plain:
                 for base in node.value if isinstance(node.value, list) else [node]:
                     merged = base.get_members(key) | merged
             else:

@@ -9,7 +9,7 @@ from functools import cached_property
 from .defaults import OF_RELAY
 from .guards import list_alternatives
 from .options import Options, as_list
-from .patterns import expand_groups, list_matching, list_near, split_option
+from .patterns import list_matching, review_patterns, split_option
 from .permission import Objection
 from .pipeline import PipelineStep
 from .problems import Problem
@@ -67,14 +67,11 @@ class Excludes:
         has_commas: the patterns come from a string, in which commas separate them
         """
         owner = f'pipeline "{pipeline}"' if pipeline else "source"
-        for alternative in new:
-            parts = split_option(alternative) if has_commas else [alternative]
-            for pattern in (word for part in parts for word in expand_groups(part)):
-                if list_matching(self.session, names, [pattern]):
-                    continue
-                near = list_near(self.session, pattern, names, sent)
+        alternatives = {part: each for each in new for part in (split_option(each) if has_commas else [each])}
+        for row in review_patterns(self.session, "argument exclude", list(alternatives), names, [], sent):
+            for pattern, near in row["new_words"].items():
                 text = f'{owner}: "{pattern}" in "exclude" matches no table'
-                if near and not self.has_lost_one_applied(pipeline, alternative, near):
+                if near and not self.has_lost_one_applied(pipeline, alternatives[row["pattern"]], near):
                     self.objections += [
                         Objection("exclude_slip", (name,), None, pattern,
                                   f"{text}, but nearly matches table {name}, which would be sent", pipeline)

@@ -1,14 +1,11 @@
-"""Takes regular expressions apart, and finds the names that a mistyped one has meant."""
-import os
+"""Takes regular expressions apart, and lets the extension match them."""
 import re
 from collections.abc import Collection, Iterator
-from difflib import SequenceMatcher
 
-from .session import Session
+from .session import Facts, Session
 
 # An escape, brackets, a bound, the beginning of a group, a word, or any other character
 TOKEN = re.compile(r"\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^]\\])*\]|\{\d[\d,]*\}|\((?:\?<?.)?|[\w-]+|.", re.DOTALL)
-DOTS = ".", r"\.", "[.]"
 
 LIST_MATCHING = """
 SELECT name FROM unnest(%s::text[]) name WHERE name ~* ANY (%s::text[]) AND name !~* ALL (%s::text[]) ORDER BY 1"""
@@ -58,56 +55,13 @@ def expand_groups(pattern: str) -> list[str]:
             for word in expand_groups(pattern[opening.end():closing.start()])] or [pattern]
 
 
-def is_near(typed: str, name: str) -> bool:
-    """Is one word of the name left out, or do two thirds agree in the words that differ?
-
-    So "audit" is near "audit_log", but "orders_old" is not near "orders_new". Another number means a future table.
-    """
-    if len(name) < 3 or re.findall(r"\d+", typed) not in ([], re.findall(r"\d+", name)):
-        return False
-    ours, theirs = re.findall(r"[^_-]+", typed), re.findall(r"[^_-]+", name)
-    for _ in "beginning", "end":
-        common = len(os.path.commonprefix([ours, theirs]))
-        ours, theirs = ours[common:][::-1], theirs[common:][::-1]
-    if not ours:
-        return len(theirs) <= 1
-    left, right = "_".join(ours), "_".join(theirs)
-    longer = max(len(left), len(right))
-    needed = max(1, longer - max(1, longer // 3))
-    matcher = SequenceMatcher(None, left, right)
-    return min(len(left), len(right)) >= needed and sum(each.size for each in matcher.get_matching_blocks()) >= needed
-
-
-def list_beginnings(typed: str, parts: Collection[str]) -> set[str]:
-    """Cuts names to what stands before a wildcard. If there is a table "orders", "orders_p" has that word right."""
-    *words, last = typed.split("_")
-    root = max((f"{part}_" for part in parts if typed.startswith(f"{part}_")), key=len, default="")
-    form = re.compile(f"(?:[^_]*_){{{len(words)}}}[^_]{{0,{len(last)}}}|.*", re.DOTALL)
-    return {text for part in parts if part.startswith(root) for text in (part, form.findall(part)[0])}
-
-
-def respell(pattern: str, names: Collection[str]) -> Iterator[str]:
-    """Yields the pattern with one schema, table or column replaced by the near ones. It may also lack its schema."""
-    parts = {part for name in names for part in name.lower().split(".")}
-    tokens = [".", *TOKEN.findall(pattern.removeprefix("^")), "$"]
-    for place, token in enumerate(tokens):
-        if re.fullmatch(r"[\w-]+", token) and tokens[place - 1] in DOTS:
-            typed, rest = token.lower(), "".join(tokens[place + 1:])
-            is_whole = re.match(r"\$|\\\.|\[\.\]|\.\w", rest)
-            others = (parts if is_whole else list_beginnings(typed, parts)) - {typed}
-            if near := [part for part in others if is_near(typed, part)]:
-                yield rf"(?:.*\.)?{''.join(tokens[1:place])}(?:{'|'.join(map(re.escape, sorted(near)))}){rest}"
-
-
 def list_matching(session: Session, names: list[str], include: list[str], exclude: Collection[str] = ()) -> list[str]:
     anchored = [[f"^(?:{pattern})$" for pattern in patterns] for patterns in (include, exclude)]
     return session.fetch_list(LIST_MATCHING, names, *anchored)
 
 
-def list_near(session: Session, pattern: str, names: list[str], exposed: list[str]) -> list[str]:
-    """Returns those of the exposed names that a pattern, which matches none of all the names, may have meant.
-
-    The extension guesses first: a schema, or a regular expression in place of LIKE's syntax.
-    """
-    guess = session.fetch("SELECT kafka.guess_pattern(%s, %s::text[], 'i')", pattern, exposed)
-    return list_matching(session, exposed, [guess] if guess else list(respell(pattern, names)))
+def review_patterns(session: Session, item: str, patterns: list[str], names: list[str],
+                    applied: list[str] | None = None, exposed: Collection[str] = ()) -> list[Facts]:
+    """Returns the rows of kafka.review_patterns(), which is the guard against mistyped patterns."""
+    return session.fetch_objects("SELECT * FROM kafka.review_patterns(%s, %s::text[], %s::text[], %s::text[], "
+                                 "%s::text[])", item, patterns, names, applied, list(exposed))

@@ -17,7 +17,7 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from .document import Hidden
-from .problems import Problem
+from .problems import Problem, make_printable
 
 
 def digest_secret(secret: str | None) -> str | None:
@@ -87,7 +87,7 @@ class Refusal(Problem):
         codes = ", ".join(groups)
         in_file = f'add {codes} to the file\'s list "allow"' if has_key else f'write "allow: [{codes}]" into the file'
         super().__init__("the settings have changes that need your permission",
-                         "\n".join(text for group in groups.values() for text in list_texts(group)),
+                         "\n".join(make_printable(text) for group in groups.values() for text in list_texts(group)),
                          f"Correct the settings. If you want these changes, {in_file}, or add {','.join(groups)} to "
                          f"the variable RELAY_ALLOW, or run: kafka-relay apply --allow {code}")
         self.groups, self.code = groups, code

@@ -15,14 +15,13 @@ from .login import read_login
 from .options import Options, omit, show
 from .permission import Permission, Refusal, list_texts
 from .pipeline import OWN_NAMES, CheckRow, read_state
-from .problems import NoServer, Problem, Problems, format_message, log, raise_all
+from .problems import NoServer, Problem, Problems, log, make_printable, raise_all
 from .progress import show_progress
 from .remarks import shorten, warn_of_existing_topics, warn_of_left_out, warn_of_unreadable
 from .removals import omit_removed
 from .scratch import open_scratch_session
 from .session import Facts, Notice, Session
 from .settings import Settings
-from .steps import make_printable
 from .terminal import DIFFERS, print_json
 from .trial import Outcome, Trial
 
@@ -255,8 +254,7 @@ class Plan:
             if lines:
                 print(f'{kind} "{name}"' if name else kind, *map(make_printable, lines), sep="\n  ")
         for warning in shorten(self.warnings):
-            text = format_message("WARNING", make_printable(warning.message), warning.detail, warning.hint)
-            print(*map(make_printable, text.split("\n")), sep="\n")
+            print(warning.format("WARNING"))
         totals = ", ".join(f"{count} to {action}" for action, count in self.count_changes().items())
         if is_refused:
             print(f'Plan: {totals}, but "apply" would refuse the settings.')

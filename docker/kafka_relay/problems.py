@@ -14,6 +14,16 @@ def format_message(severity: str, message: str, detail: str | None = None, hint:
     return "\n".join(f"{label}:  {text}" for label, text in parts if text)
 
 
+def make_printable(text: str) -> str:
+    """A name at the source may have a line break, or a sequence that controls the terminal."""
+    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
+
+
+def indent_lines(text: str | None) -> str:
+    """The server's texts have line breaks of their own, and those of names. No name may begin a line of the output."""
+    return "\n        ".join(make_printable(line.replace("\t", " ")) for line in (text or "").split("\n"))
+
+
 def log(text: str) -> None:
     print(f"{eraser}{text}\n", end="", file=sys.stderr, flush=True)
 
@@ -40,8 +50,11 @@ class Problem(Exception):
         super().__init__(message)
         self.message, self.detail, self.hint, self.kind = message, detail, hint, kind
 
+    def format(self, severity: str) -> str:
+        return format_message(severity, *map(indent_lines, (self.message, self.detail, self.hint)))
+
     def __str__(self) -> str:
-        return format_message("ERROR", self.message, self.detail, self.hint)
+        return self.format("ERROR")
 
     def to_json(self) -> list[dict[str, str | None]]:
         return [{"message": self.message, "detail": self.detail, "hint": self.hint}]

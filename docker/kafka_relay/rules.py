@@ -1,18 +1,16 @@
-"""Finds the slips in rules that hide something.
+"""Objects to the slips in rules that hide something.
 
-A new rule that matches nothing needs the user's permission, and so does a rule that an earlier "none" comes to
-overrule. One word of a group, as in .*\\.(phone|ibna), may be for future columns. So a new word needs permission only
-if it nearly matches what would be sent in clear.
+The extension tells which new patterns look mistyped, as it does for a call in SQL. A rule that an earlier "none" comes
+to overrule needs the user's permission too.
 """
 from collections.abc import Iterator
 
 from .guards import State, list_hiding_patterns, list_rules, list_table_rule_hidings
 from .options import Options
 from .outlines import Outline, can_overlap, list_outlines, make_example, names_its_column, spell
-from .patterns import expand_groups, list_matching, list_near, split_at
+from .patterns import list_matching, review_patterns
 from .permission import Objection
 from .pipeline import PipelineStep
-from .problems import Problem
 from .session import Session
 
 LIST_TABLE_NAMES = """
@@ -37,21 +35,6 @@ FROM line JOIN pg_class c ON c.oid = id JOIN pg_namespace n ON n.oid = relnamesp
 LATER = "zq0_later_0qz"
 
 
-def review_patterns(session: Session, item: str, patterns: list[str], new: list[str], names: list[str]
-                    ) -> list[tuple[str, str]]:
-    """Returns each of the new patterns that has an alternative which matches none of the names, with a text.
-
-    The extension passes over ".*", which keeps the numbers of the other rules. It also stops looking after some misses,
-    so a list with a miss is divided until each pattern has its own answer.
-    """
-    rows = session.run("SELECT * FROM kafka.review_patterns(%s, %s::text[], %s::text[])", item,
-                       [pattern if pattern in new else ".*" for pattern in patterns], names)
-    if not rows or len(new) == 1:
-        return [(new[0], f"{finding}. {hint}") for finding, hint in rows]
-    return [each for half in (new[:len(new) // 2], new[len(new) // 2:])
-            for each in review_patterns(session, item, patterns, half, names)]
-
-
 def list_column_patterns(options: Options) -> list[str]:
     """A rule that hides nothing counts as ".*"."""
     return [rule["pattern"] if rule["mask"] != "none" else ".*" for rule in list_rules(options, "column_rules")]
@@ -59,26 +42,6 @@ def list_column_patterns(options: Options) -> list[str]:
 
 def list_table_patterns(options: Options) -> list[str]:
     return sorted({each.pattern for each in list_table_rule_hidings(options)})
-
-
-def list_words(patterns: list[str]) -> list[str]:
-    """Returns a pattern for each word in the groups of these patterns."""
-    return [word for pattern in patterns for alternative in split_at("|", pattern)
-            for word in expand_groups(alternative) if word != alternative]
-
-
-def list_new_words(wanted: list[str], applied: list[str]) -> list[str]:
-    """Version 1.7 has stored a pattern of a YAML block with its line break."""
-    known = {word.rstrip("\n") for pattern in applied for word in expand_groups(pattern)}
-    return [word for word in list_words(wanted) if word.rstrip("\n") not in known]
-
-
-def find_near_words(session: Session, words: list[str], names: list[str], exposed: list[str]
-                    ) -> Iterator[tuple[str, str]]:
-    """Yields each word that matches no name, with an exposed name that it nearly matches."""
-    for word in words:
-        if not list_matching(session, names, [word]) and (near := list_near(session, word, names, exposed)):
-            yield word, near[0]
 
 
 def is_clear(state: State, table: str, column: str) -> bool:
@@ -177,42 +140,31 @@ def review_column_rules(step: PipelineStep, present: Options, tables: list[str],
         columns = session.run(LIST_COLUMN_NAMES, tables, step.name)
         names = sorted({name for name, _, _ in columns})
         patterns = list_column_patterns(step.options)
-        for pattern, text in review_patterns(session, "option column_rules", patterns, new, names):
-            yield Objection("column_rule_unmatched", (), None, pattern, text)
+        known = [*applied, *list_hiding_patterns(step.earlier), *set(patterns) - set(new)]
+        clear = [name for name, table, column in columns if is_clear(after, table, column)]
+        for row in review_patterns(session, "option column_rules", patterns, names, known, clear):
+            if row["is_unmatched"]:
+                yield Objection("column_rule_unmatched", (), None, row["pattern"], f"{row['finding']}. {row['hint']}")
+            yield from (Objection("column_rule_slip", (near[0],), None, word, f'"{word}" in "column_rules" matches no '
+                                  f"column, but nearly matches column {near[0]}, which would be sent in clear")
+                        for word, near in row["new_words"].items() if near)
         if has_clear_rule(step.options):
             yield from find_shadowed_rules(step, new, columns, after)
-        words = list_new_words(new, applied + list_hiding_patterns(step.earlier))
-        clear = [name for name, table, column in columns if is_clear(after, table, column)]
-        for word, name in find_near_words(session, words, names, clear):
-            yield Objection("column_rule_slip", (name,), None, word, f'"{word}" in "column_rules" matches no column, '
-                            f"but nearly matches column {name}, which would be sent in clear")
 
 
 def review_table_rules(step: PipelineStep, present: Options, tables: list[str]) -> Iterator[Objection]:
     session, wanted, applied = step.session, list_table_patterns(step.options), list_table_patterns(present)
     if new := sorted(set(wanted) - set(applied)):
         names = session.fetch_list(LIST_TABLE_NAMES, tables)
-        for pattern, text in review_patterns(session, "option table_rules", new, new, names):
-            yield Objection("table_rule_unmatched", (), None, pattern, f'in "table_rules" {text}')
-        words = list_new_words(new, applied + list_table_patterns(step.earlier))
-        for word, name in find_near_words(session, words, names, list_matching(session, names, [".*"], wanted)):
-            yield Objection("table_rule_slip", (name,), None, word, f'"{word}" in "table_rules" matches no table, but '
-                            f"nearly matches table {name}, which would be sent without that rule")
-
-
-def warn_of_new_words(step: PipelineStep, present: Options, tables: list[str], objections: list[Objection]
-                      ) -> Iterator[Problem]:
-    """A word that is near nothing needs no permission, but it may be mistyped all the same."""
-    session, refused = step.session, [str(each.new) for each in objections]
-    for option, noun, list_patterns in ("column_rules", "column", list_hiding_patterns), (
-            "table_rules", "table", list_table_patterns):
-        known = [*list_patterns(present), *list_patterns(step.earlier), *refused]
-        if words := list_new_words(list_patterns(step.wanted.given), known):
-            names = (session.fetch_list(LIST_COLUMN_NAMES, tables, step.name) if noun == "column"
-                     else session.fetch_list(LIST_TABLE_NAMES, tables))
-            yield from (Problem(f'pipeline "{step.name}": "{word}" in "{option}" matches no {noun}',
-                                hint=f"Correct it, unless it is for future {noun}s.", kind=f"unmatched_{noun}")
-                        for word in words if not list_matching(session, names, [word]))
+        for row in review_patterns(session, "option table_rules", new, names,
+                                   applied + list_table_patterns(step.earlier),
+                                   list_matching(session, names, [".*"], wanted)):
+            if row["is_unmatched"]:
+                yield Objection("table_rule_unmatched", (), None, row["pattern"],
+                                f'in "table_rules" {row["finding"]}. {row["hint"]}')
+            yield from (Objection("table_rule_slip", (near[0],), None, word, f'"{word}" in "table_rules" matches no '
+                                  f"table, but nearly matches table {near[0]}, which would be sent without that rule")
+                        for word, near in row["new_words"].items() if near)
 
 
 def object_to_new_rules(step: PipelineStep, present: Options, tables: list[str], outboxes: list[str], after: State

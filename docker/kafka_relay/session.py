@@ -19,7 +19,7 @@ from psycopg.types.json import Jsonb
 from . import __version__
 from .login import format_options, needs_server_user, read_script
 from .options import Options, drop_nulls
-from .problems import NoServer, Problem, format_message, log
+from .problems import NoServer, Problem, log
 from .sql_hints import REPORTS_WARNINGS, choose_hint
 
 Row = tuple[Any, ...]
@@ -80,6 +80,9 @@ class Session:
 
             # Statements have passwords, so this session writes nothing to the server's log.
             self.run("SET log_min_messages = panic; SET pg_stat_statements.track = none")
+
+            # A pattern that the extension would refuse becomes an objection (rules.py, excludes.py).
+            self.run("SET transactional_kafka.check_patterns = off")
         except Problem:
             self.connection.close()
             raise
@@ -91,7 +94,7 @@ class Session:
     def take_notice(self, notice: Diagnostic) -> None:
         message = Notice(notice)
         if self.messages is None:
-            log(format_message(notice.severity or "NOTICE", message.message, message.detail, message.hint))
+            log(message.format(notice.severity or "NOTICE"))
         elif notice.severity_nonlocalized == "WARNING":
             self.messages.append(message)
 
@@ -164,7 +167,7 @@ class Session:
             self.run(read_script("session.sql"))
             self.run("CREATE EXTENSION transactional_kafka")
         for warning in warnings:
-            log(format_message("WARNING", warning.message, warning.detail, warning.hint))
+            log(warning.format("WARNING"))
 
     def split_pattern(self, pattern: str) -> list[str]:
         return self.fetch_list("SELECT kafka.split_pattern(%s)", pattern)

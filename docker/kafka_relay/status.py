@@ -11,9 +11,9 @@ from .applied import compare_file
 from .findings import Tables, add_state_remedies
 from .health import read_health
 from .login import read_login
+from .problems import make_printable
 from .session import Facts, Session
 from .status_text import StatusText
-from .steps import make_printable
 from .terminal import print_json
 from .unmatched import review_pipeline_excludes, review_rules, review_source_exclude
 

@@ -3,9 +3,9 @@ import shutil
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
-from .problems import format_message
+from .problems import format_message, make_printable
 from .session import Facts
-from .steps import Step, format_steps, make_printable
+from .steps import Step, format_steps
 
 # Without a terminal
 SCREEN = 120, 40

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 import yaml
 
 from .options import Options
+from .problems import make_printable
 from .variables import OF_SOURCE
 
 VARIABLES = {key: name for name, key in OF_SOURCE.items()}
@@ -69,11 +70,6 @@ def format_variable(setting: Options) -> str:
     if section == "kafka":
         return f"RELAY_KAFKA_PROPERTIES={shlex.quote(f'{key}={value}')}"
     return f"{VARIABLES[key]}={shlex.quote(value if isinstance(value, str) else json.dumps(value))}"
-
-
-def make_printable(text: str) -> str:
-    """A name at the source may have a line break, or a sequence that controls the terminal."""
-    return "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)
 
 
 def format_step(step: Step, is_file: bool) -> Iterator[str]:

@@ -18,8 +18,7 @@ from .preview import Preview
 from .problems import Problem
 from .relay import RelayStep, check_options
 from .remarks import warn_of_existing_topics
-from .rules import (LIST_TABLE_NAMES, has_clear_rule, list_column_patterns, list_words, object_to_new_rules,
-                    warn_of_new_words)
+from .rules import LIST_TABLE_NAMES, has_clear_rule, list_column_patterns, object_to_new_rules
 from .session import Session, SqlProblem
 from .settings import Settings
 
@@ -82,12 +81,6 @@ def list_repaired(step: PipelineStep, before: State, after: State, changes_store
     return [] if new == "off" else step.session.fetch_list(LIST_REPAIRABLE, step.name, known)
 
 
-def review_new_rules(outcome: Outcome, tables: list[str], outboxes: list[str], after: State) -> list[Objection]:
-    objections = object_to_new_rules(outcome.step, outcome.before.options, tables, outboxes, after)
-    outcome.warnings += warn_of_new_words(outcome.step, outcome.before.options, tables, objections)
-    return objections
-
-
 def alter_pipeline(outcome: Outcome, awaits_tables: bool) -> list[Objection]:
     """Changes an existing pipeline in the caller's transaction, and returns what speaks against that.
 
@@ -122,7 +115,7 @@ def alter_pipeline(outcome: Outcome, awaits_tables: bool) -> list[Objection]:
         return objections
     outcome.joining = omit(after.tables, before.tables)
     outboxes = [name for name, table in after.tables.items() if table.topic is None]
-    return objections + review_new_rules(outcome, list(after.tables), outboxes, after)
+    return objections + object_to_new_rules(step, before.options, list(after.tables), outboxes, after)
 
 
 def preview_pipeline(step: PipelineStep, options: Options, planned: list[str]) -> State:
@@ -333,11 +326,12 @@ class Trial:
         # The pipelines of the first file may differ on purpose, also if a restart comes between their creations.
         is_compared = bool(self.relay.row) and step.name not in self.relay.memory.get("first_pipelines", [])
         preview = None
-        if shows_new or is_compared or list_words(list_column_patterns(options)) or has_clear_rule(options):
+        if shows_new or is_compared or "(" in "".join(list_column_patterns(options)) or has_clear_rule(options):
             # kafka.check() has the verdict. The call only shows the columns, and refuses more in a transaction.
             with suppress(Problem), self.session.transaction():
                 preview = preview_pipeline(step, omit(options, ["start_slot"]), outcome.list_planned_tables())
-        self.objections += review_new_rules(outcome, planned, list_planned_outboxes(step, planned), preview or State())
+        self.objections += object_to_new_rules(step, outcome.before.options, planned,
+                                               list_planned_outboxes(step, planned), preview or State())
         outcome.after = None if "start_slot" in options else preview
         if is_compared:
             outcome.joining = preview.tables if preview else {name: Table(None, None, None) for name in planned}

@@ -1,8 +1,6 @@
 """Finds the applied patterns that were to hide something and match nothing, also single words of their groups."""
-from collections.abc import Collection
-
 from .options import Options, drop_nulls
-from .patterns import expand_groups, split_at, split_option
+from .patterns import review_patterns, split_option
 from .pipeline import recall_pipeline
 from .problems import Problem, log
 from .rules import LIST_COLUMN_NAMES, LIST_TABLE_NAMES, list_column_patterns, list_table_patterns
@@ -22,17 +20,8 @@ FROM kafka.relay r JOIN pg_subscription ON subname = 'kafka_relay_' || r.name
 LIST_SENT = 'SELECT "table"::text, topic IS NULL FROM kafka.pipeline_tables WHERE pipeline = %s'
 
 
-def review(session: Session, item: str, patterns: list[str], names: list[str], kept: Collection[str] = ()
-           ) -> list[Facts]:
-    """The extension tries only whole alternatives, so it gets the groups written out, except in the kept ones."""
-    expanded = ["|".join(word for part in split_at("|", pattern)
-                         for word in ([part] if part in kept else expand_groups(part))) for pattern in patterns]
-    findings = session.fetch_objects("SELECT finding AS reason, hint "
-                                     "FROM kafka.review_patterns(%s, %s::text[], %s::text[])", item, expanded, names)
-    for finding in findings:
-        for long, typed in zip(expanded, patterns, strict=True):
-            finding["reason"] = finding["reason"].replace(f'the pattern "{long}"', f'the pattern "{typed}"')
-    return findings
+def review(session: Session, item: str, patterns: list[str], names: list[str]) -> list[Facts]:
+    return [{"reason": row["finding"], "hint": row["hint"]} for row in review_patterns(session, item, patterns, names)]
 
 
 def list_options(session: Session) -> dict[str, Options]:
@@ -42,23 +31,18 @@ def list_options(session: Session) -> dict[str, Options]:
             for name, options in session.run("SELECT name, options FROM kafka.pipeline ORDER BY 1")}
 
 
-def read_source_exclude(session: Session) -> str:
-    return str(session.fetch("SELECT exclude FROM kafka.relay") or "")
-
-
 def review_pipeline_excludes(session: Session) -> list[Facts]:
     """The extension passes over the source's patterns, because the relay has no copies of those tables."""
-    inherited = split_at("|", read_source_exclude(session))
     return [{"pipeline": name} | finding for name, options in list_options(session).items() if "exclude" in options
             for finding in review(session, "option exclude", split_option(options["exclude"]),
-                                  session.fetch_list(LIST_TABLES, options.get("partitions") == "leaf"), inherited)]
+                                  session.fetch_list(LIST_TABLES, options.get("partitions") == "leaf"))]
 
 
 def review_source_exclude(session: Session) -> list[Facts]:
     """Only the source knows the tables that the relay excludes. Its outage must not fail the command."""
     session.run("SET statement_timeout = '3s'")
     try:
-        if exclude := read_source_exclude(session):
+        if exclude := session.fetch("SELECT exclude FROM kafka.relay"):
             return [{"pipeline": None} | finding for finding in
                     review(session, "argument exclude", [exclude], session.fetch_list(LIST_SOURCE_TABLES))]
     except Problem as problem:

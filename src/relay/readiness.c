@@ -14,7 +14,7 @@
 #include "relay/releases.h"
 #include "relay/source.h"
 #include "server/subtransaction.h"
-#include "sql/check/idle_options.h"
+#include "sql/check/pattern_review.h"
 
 PG_FUNCTION_INFO_V1(tk_relay_finds_lost);
 PG_FUNCTION_INFO_V1(tk_relay_list_source);
@@ -316,6 +316,31 @@ try_listing_tables(void *arg)
 	return true;
 }
 
+static TkPatternReview
+make_review(const Trial *trial, const char *item, const char *pattern)
+{
+	return (TkPatternReview) {.item = item,.patterns = list_make1(pstrdup(pattern)),.names = trial->tables};
+}
+
+static void
+review_exclude(TkCheckReport *report, const Trial *trial)
+{
+	const char *applied = tk_text_at(tk_relay_query("SELECT min(exclude) FROM kafka.relay", TK_NO_ARGS), 0, 0);
+	TkPatternReview review = make_review(trial, "argument exclude", trial->relay->exclude);
+	text	   *include = tk_join_patterns(list_make1(pstrdup(trial->relay->include)));
+	text	   *exclude = tk_join_patterns(review.patterns);
+	ListCell   *lc;
+
+	review.may_refuse = true;
+	review.applied = applied != NULL ? list_make1(pstrdup(applied)) : NIL;
+	foreach(lc, trial->tables)
+	{
+		if (tk_text_matches(include, lfirst(lc)) && !tk_text_matches(exclude, lfirst(lc)))
+			review.exposed = lappend(review.exposed, lfirst(lc));
+	}
+	tk_review_patterns(report, review);
+}
+
 void
 tk_review_relay_patterns(TkSource *source, const TkRelay *relay, bool has_include, bool has_exclude)
 {
@@ -328,12 +353,12 @@ tk_review_relay_patterns(TkSource *source, const TkRelay *relay, bool has_includ
 	if (tk_try_subtransaction(try_listing_tables, &trial) != NULL)
 		return;
 	if (has_include)
-		tk_review_patterns(&report, "argument include", list_make1(pstrdup(relay->include)), trial.tables);
+		tk_review_patterns(&report, make_review(&trial, "argument include", relay->include));
 	if (has_exclude && relay->exclude != NULL)
-		tk_review_patterns(&report, "argument exclude", list_make1(pstrdup(relay->exclude)), trial.tables);
+		review_exclude(&report, &trial);
 	if (store.nrows > 0)
-		tk_review_patterns(&report, "option store", list_make1(tk_text_at(store, 0, 0)), trial.tables);
-	tk_warn_of_rows(&report, "relay", relay->name);
+		tk_review_patterns(&report, make_review(&trial, "option store", tk_text_at(store, 0, 0)));
+	tk_raise_pattern_rows(&report, "relay", relay->name);
 }
 
 void

@@ -220,6 +220,20 @@ write_check(const char *server, const char *pipeline, const char *arguments, con
 	return psprintf("DO %s;", quote_with_dollars("check", body));
 }
 
+static bool
+has_option(const TkConnector *c, const char *name)
+{
+	const char *beginning = tk_write_member(name, "");
+	const ListCell *lc;
+
+	foreach(lc, c->options)
+	{
+		if (strncmp(lfirst(lc), beginning, strlen(beginning)) == 0)
+			return true;
+	}
+	return false;
+}
+
 List *
 tk_write_script(const TkConnector *c, const char *server)
 {
@@ -232,6 +246,10 @@ tk_write_script(const TkConnector *c, const char *server)
 		rows = lappend(rows, write_comment("Without effect:", without_effect));
 	rows = lappend(rows, write_comment("Assumptions and differences:", lcons(ISOLATION_NOTE, list_copy(c->notes))));
 	rows = list_concat(rows, c->preparations);
+
+	/* The connector's patterns count as applied.  tk_report_idle_pattern() has warned of those that match nothing. */
+	if (has_option(c, "column_rules") || has_option(c, "exclude"))
+		rows = lappend(rows, pstrdup("SET transactional_kafka.check_patterns = off;"));
 	if (c->lacks_slot)
 		rows = lappend(rows, write_comment(psprintf("The connector's slot does not exist, so the pipeline begins when "
 													"it is created. IF THE CONNECTOR HAS RUN, THE CHANGES SINCE ITS "

@@ -1,4 +1,4 @@
--- Finds the patterns that match nothing, and guesses what was meant
+-- Finds the patterns that match nothing, guesses what was meant, and tells which new ones must be refused
 
 -- A bar in parentheses, in brackets or after a backslash doesn't end an alternative.
 CREATE FUNCTION kafka.split_pattern(pattern text) RETURNS SETOF text
@@ -22,6 +22,53 @@ BEGIN
 	RETURN NEXT alternative;
 END $$;
 COMMENT ON FUNCTION kafka.split_pattern(text) IS 'internal: the top-level alternatives of a pattern';
+
+-- Returns each escape, pair of brackets, bound, beginning of a group and word, and each other character.
+CREATE FUNCTION kafka.list_pattern_tokens(pattern text) RETURNS text[]
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp SET standard_conforming_strings = on AS $$
+	SELECT ARRAY(SELECT (regexp_matches(pattern,
+		'\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^]\\])*\]|\{\d[\d,]*\}|\((?:\?<?.)?|[\w-]+|.', 'g'))[1])
+$$;
+COMMENT ON FUNCTION kafka.list_pattern_tokens(text) IS 'internal: the pieces of a pattern';
+
+-- Returns the "words" of a pattern: one for each alternative, also in a group.  So s[.](a|b) has s[.]a and s[.]b.  Of
+-- two groups one stays whole, because not each pair of their alternatives needs to exist.
+CREATE FUNCTION kafka.expand_pattern(pattern text) RETURNS SETOF text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	alternative text;
+	token text;
+	place integer;
+	depth integer;
+	opening text;
+	opened_at integer;
+	has_group boolean;
+BEGIN
+	FOR alternative IN SELECT kafka.split_pattern(pattern) LOOP
+		place := 1;
+		depth := 0;
+		has_group := false;
+		FOREACH token IN ARRAY CASE WHEN strpos(alternative, '(') > 0 THEN kafka.list_pattern_tokens(alternative)
+			ELSE '{}' END
+		LOOP
+			IF token ^@ '(' AND depth = 0 THEN
+				opening := token;
+				opened_at := place;
+			END IF;
+			depth := depth + CASE WHEN token ^@ '(' THEN 1 WHEN token = ')' THEN -1 ELSE 0 END;
+			IF token = ')' AND depth = 0 AND opening IN ('(', '(?:') AND substr(alternative, place + 1, 1) !~ '[?*+{]' THEN
+				has_group := true;
+				RETURN QUERY SELECT left(alternative, opened_at - 1) || word || substr(alternative, place + 1)
+				FROM kafka.expand_pattern(substr(left(alternative, place - 1), opened_at + length(opening))) word;
+			END IF;
+			place := place + length(token);
+		END LOOP;
+		IF NOT has_group THEN
+			RETURN NEXT alternative;
+		END IF;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.expand_pattern(text) IS 'internal: a pattern for each alternative, also within groups';
 
 -- The flag is i to ignore case, or c.  Returns null if the pattern is invalid, as a guess can be.
 CREATE FUNCTION kafka.try_pattern(pattern text, names text[], flag text) RETURNS boolean
@@ -91,68 +138,179 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.guess_pattern(text, text[], text) IS 'internal: the likely spelling of a pattern';
 
--- Returns a row for each pattern with top-level alternatives that match none of the names.  The item is that of
--- kafka.check(), or an argument of a relay.  Callers may hold locks, and each such alternative is tried on all names.
--- So the more names there are, the fewer such alternatives are reported, and the fewer of these get a guess.
-CREATE FUNCTION kafka.review_patterns(item text, patterns text[], names text[], OUT finding text, OUT hint text)
+CREATE FUNCTION kafka.is_near(typed text, name text) RETURNS boolean
+AS 'MODULE_PATHNAME', 'tk_is_near' LANGUAGE C STRICT IMMUTABLE;
+COMMENT ON FUNCTION kafka.is_near(text, text) IS 'internal: whether a word may be a mistyped name';
+
+-- Returns the exposed names that a word would match if one of its schemas, tables or columns were a near one.  The word
+-- may also lack its schema.  parts: each schema, table and column that exists, in lower case
+CREATE FUNCTION kafka.list_near_names(word text, parts text[], exposed text[]) RETURNS SETOF text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET standard_conforming_strings = on AS $$
+DECLARE
+	tokens CONSTANT text[] := '{.}'::text[] || kafka.list_pattern_tokens(regexp_replace(word, '^\^', '')) || '{$}';
+	respelled text[];
+	candidates text[];
+	typed text;
+	rest text;
+BEGIN
+	FOR place IN 2..cardinality(tokens) LOOP
+		CONTINUE WHEN tokens[place] !~ '^[\w-]+$' OR tokens[place - 1] NOT IN ('.', '\.', '[.]');
+		typed := lower(tokens[place]);
+		rest := array_to_string(tokens[place + 1:], '');
+		candidates := parts;
+
+		-- Before a wildcard the beginnings of names count too.  If there is a table "orders", the first word of
+		-- "orders_p.*" is right.
+		IF rest !~ '^(\$|\\\.|\[\.\]|\.\w)' THEN
+			candidates := ARRAY(
+				SELECT DISTINCT unnest(ARRAY[part, substring(part FROM format('^(?:[^_]*_){%s}[^_]{0,%s}',
+					least(length(regexp_replace(typed, '[^_]', '', 'g')), 64),
+					least(length(split_part(typed, '_', -1)), 64)))])
+				FROM unnest(parts) part
+				WHERE part ^@ coalesce((SELECT root || '_' FROM unnest(parts) root WHERE typed ^@ (root || '_')
+					ORDER BY length(root) DESC LIMIT 1), ''));
+		END IF;
+		respelled := respelled || ARRAY(
+			SELECT format('^(?:.*[.])?%s(?:%s)%s', array_to_string(tokens[2:place - 1], ''),
+				string_agg(regexp_replace(near, '[][^.$*+?(){}|\\]', '\\\&', 'g'), '|'), rest)
+			FROM unnest(candidates) near WHERE near <> typed AND kafka.is_near(typed, near) HAVING count(*) > 0);
+	END LOOP;
+	IF respelled <> '{}' THEN
+		RETURN QUERY SELECT DISTINCT name FROM unnest(exposed) name WHERE name ~* ANY (respelled) ORDER BY 1;
+	END IF;
+EXCEPTION WHEN invalid_regular_expression THEN
+	RETURN;
+END $$;
+COMMENT ON FUNCTION kafka.list_near_names(text, text[], text[]) IS 'internal: the names that a word may have meant';
+
+-- Thousands of words may each begin with the name of a table, or end with that of a column.  The index has the names by
+-- their first two parts, and by a dot with their last part.
+CREATE FUNCTION kafka.try_indexed_pattern(word text, names text[], index jsonb, flag text) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET standard_conforming_strings = on AS $$
+DECLARE
+	head CONSTANT text := substring(lower(translate(word, '\[]^(?:', '') COLLATE "C") FROM '^\w+\.\w+');
+	tail CONSTANT text := substring(lower(word COLLATE "C") FROM '(?<!\\)(?:\[\.\]|\\\.)([a-z0-9_]+)\$?$');
+BEGIN
+	RETURN kafka.try_pattern(word, (index ->> head)::text[], flag) OR
+		kafka.try_pattern(word, CASE WHEN tail IS NULL THEN names ELSE (index ->> ('.' || tail))::text[] END, flag);
+END $$;
+COMMENT ON FUNCTION kafka.try_indexed_pattern(text, text[], jsonb, text) IS 'internal: kafka.try_pattern(), but faster';
+
+-- Returns a row for each pattern with alternatives that match none of the names.  In a pattern that can hide data each
+-- word counts.  The item is that of kafka.check(), or an argument of a relay.
+--
+-- With "applied" the function also judges each word that these patterns don't have.  It may be for future tables or
+-- columns, so new_words has it with the exposed names that it nearly matches.  The pattern is_refused if there is such a
+-- name, or if it belongs to a rule and is_unmatched: a whole new alternative matches nothing.
+--
+-- Callers may hold locks, and each miss may read all names.  So the more names there are, the fewer misses of applied
+-- patterns are reported, and the fewer misses get a guess.
+CREATE FUNCTION kafka.review_patterns(item text, patterns text[], names text[], applied text[] DEFAULT NULL,
+	exposed text[] DEFAULT '{}', OUT finding text, OUT hint text, OUT pattern text, OUT is_refused boolean,
+	OUT is_unmatched boolean, OUT new_words jsonb)
 RETURNS SETOF record
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET standard_conforming_strings = on SET jit = off
 SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
-	is_rule CONSTANT boolean := item = 'option column_rules';
+	is_for_columns CONSTANT boolean := item = 'option column_rules';
+	is_rule CONSTANT boolean := item IN ('option column_rules', 'option table_rules');
+	can_hide CONSTANT boolean := is_rule OR item IN ('option exclude', 'argument exclude');
 	flag CONSTANT text := CASE item WHEN 'option store' THEN 'c' ELSE 'i' END;
 
 	-- A relay has no copies of the tables that it excludes itself.
 	exempt CONSTANT text[] := '{.*}'::text[] || ARRAY(SELECT kafka.split_pattern(exclude) FROM kafka.relay
 		WHERE item = 'option exclude');
-
-	-- Thousands of patterns may each begin with the name of a table, so that table is tried first.
-	by_table CONSTANT jsonb := (SELECT jsonb_object_agg(head, own) FROM (
-		SELECT lower(split_part(name, '.', 1) || '.' || split_part(name, '.', 2)), array_agg(name)::text
-		FROM unnest(names) name GROUP BY 1) t (head, own));
+	index CONSTANT jsonb := (SELECT jsonb_object_agg(key, own) FROM (
+		SELECT lower(key COLLATE "C"), array_agg(name)::text
+		FROM unnest(names) name,
+			unnest(ARRAY[split_part(name, '.', 1) || '.' || split_part(name, '.', 2), '.' || split_part(name, '.', -1)]) key
+		GROUP BY 1) t (key, own));
 	max_misses CONSTANT integer := greatest(10, 500000 / (cardinality(names) + 1));
 	misses integer := 0;
+	is_new boolean;
+	known text[];
+	parts text[];
+	alternative text;
+	word text;
+	words text[];
+	is_missing boolean;
 	unmatched text[];
 	corrected text[];
-	alternative text;
-	first_table text;
+	is_corrected boolean;
 	likely text;
+	near text[];
+	nearest text;
 BEGIN
 	FOR number IN 1..cardinality(patterns) LOOP
+		pattern := patterns[number];
+		is_new := applied IS NOT NULL AND pattern <> ALL (applied);
+		is_unmatched := false;
+		is_corrected := false;
+		new_words := '{}';
 		unmatched := '{}';
 		corrected := '{}';
-		FOR alternative IN SELECT kafka.split_pattern(patterns[number]) LOOP
-			CONTINUE WHEN alternative = '' AND patterns[number] ~ '[^|]';
-			first_table := substring(lower(translate(alternative, '\[]^(?:', '')) FROM '^\w+\.\w+');
-			IF misses < max_misses AND alternative <> ALL (exempt)
-				AND NOT kafka.try_pattern(alternative, (by_table ->> first_table)::text[], flag)
-				AND NOT kafka.try_pattern(alternative, names, flag)
-			THEN
-				misses := misses + 1;
-				unmatched := unmatched || alternative;
-				IF misses <= least(20, max_misses / 10) THEN
-					alternative := coalesce(kafka.guess_pattern(alternative, names, flag), alternative);
+		nearest := NULL;
+		FOR alternative IN SELECT kafka.split_pattern(pattern) LOOP
+			CONTINUE WHEN alternative = '' AND pattern ~ '[^|]';
+			corrected := corrected || alternative;
+			CONTINUE WHEN alternative = ANY (exempt) OR NOT is_new AND misses >= max_misses;
+			words := ARRAY(
+				SELECT w FROM unnest(CASE WHEN can_hide THEN ARRAY(SELECT kafka.expand_pattern(alternative))
+					ELSE ARRAY[alternative] END) w
+				WHERE NOT kafka.try_indexed_pattern(w, names, index, flag)
+				LIMIT CASE WHEN NOT is_new THEN max_misses - misses END);
+			CONTINUE WHEN words = '{}';
+			is_missing := words = ARRAY[alternative] OR NOT kafka.try_indexed_pattern(alternative, names, index, flag);
+			unmatched := unmatched || CASE WHEN is_missing THEN ARRAY[alternative] ELSE words END;
+			IF misses < least(20, max_misses / 10) THEN
+				likely := CASE WHEN is_missing THEN kafka.guess_pattern(alternative, names, flag)
+					ELSE kafka.respell_pattern(alternative, names) END;
+				IF likely <> alternative AND kafka.try_pattern(likely, names, flag) THEN
+					corrected[cardinality(corrected)] := likely;
+					is_corrected := true;
 				END IF;
 			END IF;
-			corrected := corrected || alternative;
+			misses := misses + CASE WHEN is_missing THEN 1 ELSE cardinality(words) END;
+			CONTINUE WHEN NOT is_new;
+
+			-- Version 1.7 has stored a pattern of a YAML block with its line break.
+			IF known IS NULL THEN
+				known := ARRAY(SELECT kafka.expand_pattern(rtrim(p, E'\n')) FROM unnest(applied) p);
+				parts := ARRAY(SELECT DISTINCT string_to_table(lower(name), '.') FROM unnest(names) name);
+			END IF;
+			FOREACH word IN ARRAY words LOOP
+				CONTINUE WHEN rtrim(word, E'\n') = ANY (known);
+				is_unmatched := is_unmatched OR is_rule AND is_missing;
+				CONTINUE WHEN is_rule AND is_missing;
+
+				-- An "exclude" may lack its schema, or have the syntax of LIKE.
+				likely := CASE WHEN NOT is_rule THEN kafka.guess_pattern(word, exposed, flag) END;
+				near := CASE WHEN likely IS NULL THEN ARRAY(SELECT kafka.list_near_names(word, parts, exposed))
+					ELSE ARRAY(SELECT name FROM unnest(exposed) name WHERE name ~* format('^(?:%s)$', likely) ORDER BY 1) END;
+				new_words := new_words || jsonb_build_object(word, near);
+				nearest := coalesce(nearest, near[1]);
+			END LOOP;
 		END LOOP;
 		CONTINUE WHEN unmatched = '{}';
-		finding := concat(CASE WHEN cardinality(unmatched) < cardinality(corrected)
-			THEN format('"%s" in ', array_to_string(unmatched, '|')) END,
-			format('the pattern "%s" ', patterns[number]),
-			CASE WHEN is_rule THEN format('of rule %s matches no column of a sent table', number)
-			ELSE 'matches no table' END);
+		is_refused := is_unmatched OR nearest IS NOT NULL;
+		finding := concat(CASE WHEN unmatched <> ARRAY(SELECT a FROM kafka.split_pattern(pattern) a WHERE a <> '')
+				AND pattern ~ '[^|]' THEN format('"%s" in ', array_to_string(unmatched, '|')) END,
+			format('the pattern "%s" ', pattern),
+			CASE WHEN is_for_columns THEN format('of rule %s matches no column of a sent table', number)
+			ELSE 'matches no table' END,
+			', but nearly matches ' || nearest);
 		likely := array_to_string(corrected, '|');
 		hint := CASE
-			WHEN NOT corrected @> unmatched THEN format('Perhaps you meant %s.',
+			WHEN is_corrected THEN format('Perhaps you meant %s.',
 				CASE WHEN item ^@ 'option' THEN to_json(likely)::text
 				ELSE format('''%s''', replace(likely, '''', '''''')) END)
-			WHEN is_rule THEN 'Correct it, unless it is for future columns. It is a regular expression for the whole '
-				'of schema.table.column, such as ".*[.]email". A partition counts by the name of the table that has '
-				'the topic.'
+			WHEN is_for_columns THEN 'Correct it, unless it is for future columns. It is a regular expression for the '
+				'whole of schema.table.column, such as ".*[.]email". A partition counts by the name of the table that '
+				'has the topic.'
 			ELSE 'Correct it, unless it is for future tables. It is a regular expression for the whole of '
 				'schema.table, such as "public[.]audit_.*".' END;
 		RETURN NEXT;
 	END LOOP;
 END $$;
-COMMENT ON FUNCTION kafka.review_patterns(text, text[], text[]) IS 'internal: the patterns that match nothing';
+COMMENT ON FUNCTION kafka.review_patterns(text, text[], text[], text[], text[]) IS
+'internal: the patterns that match nothing';

@@ -443,7 +443,7 @@ create_pipeline(FunctionCallInfo fcinfo)
 		tk_note_redefinition(NULL, d);
 	if (publication != NULL)
 		warn_of_publication(d);
-	tk_warn_of_unmatched_options(d, raw_options);
+	tk_review_given_options(d, raw_options, NULL);
 	if (tk_begin_heir(d->pipeline_id))
 	{
 		d = tk_definition_by_id(d->pipeline_id);
@@ -750,7 +750,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	if (tk_has_option(change, "children") || changes_patterns(change))
 		follow_unmatched_children(d, described);
 	tk_review_pipeline(d);
-	tk_warn_of_unmatched_options(d, change);
+	tk_review_given_options(d, change, before);
 	tk_end_privileged(&saved);
 	tk_definition_changes(d->pipeline_id);
 	SPI_finish();

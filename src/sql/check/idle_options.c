@@ -11,8 +11,6 @@
 #include "postgres.h"
 
 #include "catalog/pg_class.h"
-#include "catalog/pg_type.h"
-#include "executor/spi.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -38,9 +36,19 @@
 #include "sql/auto_join/wanted.h"
 #include "sql/check/advice.h"
 #include "sql/check/idle_options.h"
+#include "sql/check/pattern_review.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/table_rules.h"
 #include "sql/warnings/compaction.h"
+
+/* The options of a call, and those that the pipeline has had before it */
+typedef struct CallReview
+{
+	TkPlannedPipeline pipeline;
+	const TkPipelineOptions *applied;
+} CallReview;
+
+static const TkPipelineOptions no_options = {0};
 
 /* What a rule looks at */
 typedef struct OptionUse
@@ -527,60 +535,6 @@ apply_rules(const IdleRule *rules, const OptionUse *use, Jsonb *given)
  * ----------------------------------------------------------------
  */
 
-void
-tk_review_patterns(TkCheckReport *report, const char *item, List *patterns, List *names)
-{
-	const char *sql = "SELECT * FROM kafka.review_patterns($1, $2 COLLATE \"C\", $3)";
-	Oid			types[3] = {TEXTOID, TEXTARRAYOID, TEXTARRAYOID};
-	Datum		values[3] = {CStringGetTextDatum(item), PointerGetDatum(strlist_to_textarray(patterns)),
-	PointerGetDatum(strlist_to_textarray(names))};
-	Privileged	saved;
-	MemoryContext caller = CurrentMemoryContext;
-
-	tk_check_named_tables(sql);
-	tk_begin_privileged(&saved);
-	(void) SPI_execute_with_args(sql, lengthof(types), types, values, NULL, false, 0);
-	MemoryContextSwitchTo(caller);
-	for (uint64 row = 0; row < SPI_processed; row++)
-		(void) tk_report_row(report, item, TK_CHECK_OK, SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 1),
-							 SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, 2));
-	tk_end_privileged(&saved);
-}
-
-/* A mistake in a pattern of exclude sends a table that was to be left out. */
-static void
-advise_on_patterns(const TkPlannedPipeline *pipeline, const char *option, List *patterns)
-{
-	static TkStatement tables = {TK_SELECT_TABLE_NAMES, 0, {0}, NULL};
-
-	if (patterns != NIL && tk_has_option(pipeline->given, option))
-		tk_review_patterns(pipeline->report, psprintf("option %s", option), patterns, tk_fetch_names(&tables));
-}
-
-/* Returns each schema.table.column that rules are tried on. */
-static List *
-list_ruled_columns(const TkPlannedPipeline *pipeline)
-{
-	List	   *names = NIL;
-	ListCell   *each;
-	ListCell   *above;
-	ListCell   *lc;
-
-	foreach(each, pipeline->tables)
-	{
-		const TkSentTable *table = ((const TkPlannedTable *) lfirst(each))->sent;
-		List	   *columns = table->entry->outbox ? NIL : tk_list_columns(table->relid);
-
-		foreach(above, tk_list_ruled_names(tk_tables_above(list_make1_oid(table->relid))))
-		{
-			foreach(lc, columns)
-				names = lappend(names, psprintf("%s.%s", ((const TkRuledName *) lfirst(above))->qualified,
-												((const TkColumnMask *) lfirst(lc))->name));
-		}
-	}
-	return names;
-}
-
 /* Returns the numbers of those of these rules that are the first to match some column. */
 static Bitmapset *
 find_used_rules(const TkPlannedPipeline *pipeline, const List *rules, bool with_masks)
@@ -604,17 +558,15 @@ find_used_rules(const TkPlannedPipeline *pipeline, const List *rules, bool with_
 
 /* A mistake in a rule's pattern or place sends a column that was to be hidden.  The rule ".*" is for future columns. */
 static void
-advise_on_column_rules(const TkPlannedPipeline *pipeline)
+advise_on_column_rules(const TkPlannedPipeline *pipeline, const TkPipelineOptions *applied)
 {
 	const List *rules = pipeline->options->column_rules;
 	const Bitmapset *used = find_used_rules(pipeline, rules, true);
-	List	   *patterns = NIL;
 
 	for (int number = 1; number <= list_length(rules); number++)
 	{
 		TkColumnRule *rule = list_nth(rules, number - 1);
 
-		patterns = lappend(patterns, rule->pattern);
 		if (!bms_is_member(number, used) && strcmp(rule->pattern, ".*") != 0 &&
 			bms_is_member(1, find_used_rules(pipeline, list_make1(rule), false)))
 			(void) tk_report_row(pipeline->report, "option column_rules", TK_CHECK_OK,
@@ -622,7 +574,7 @@ advise_on_column_rules(const TkPlannedPipeline *pipeline)
 										  "rule or a mask", rule->pattern, number),
 								 "Move the rule up, or take the masks off, unless it is for future columns.");
 	}
-	tk_review_patterns(pipeline->report, "option column_rules", patterns, list_ruled_columns(pipeline));
+	tk_review_column_rules(pipeline, applied);
 }
 
 /* Returns the change after which a sent table has the options of its rule.  It is empty if the table has them. */
@@ -657,10 +609,9 @@ propose_following(const TkDefinition *d, Oid relid, Jsonb *change)
 
 /* A rule changes no table that is sent already, although its author may expect that. */
 static void
-advise_on_table_rules(const TkPlannedPipeline *pipeline)
+advise_on_table_rules(const TkPlannedPipeline *pipeline, const TkPipelineOptions *applied)
 {
 	const TkDefinition *d = &pipeline->d;
-	List	   *patterns = NIL;
 	ListCell   *lc;
 
 	foreach(lc, pipeline->tables)
@@ -674,37 +625,40 @@ advise_on_table_rules(const TkPlannedPipeline *pipeline)
 										  tk_find_table_rule(d, table->relid)->pattern, tk_qualified_name(table->relid)),
 								 propose_following(d, table->relid, change));
 	}
-	foreach(lc, pipeline->options->table_rules)
-		patterns = lappend(patterns, ((const TkTableRule *) lfirst(lc))->pattern);
-	advise_on_patterns(pipeline, "table_rules", patterns);
+	tk_review_table_rules(pipeline, applied);
 }
 
+/* applied: as for tk_review_table_patterns() */
 static void
-advise_on_names(const TkPlannedPipeline *pipeline)
+advise_on_names(const TkPlannedPipeline *pipeline, const TkPipelineOptions *applied)
 {
 	OptionUse	use = {pipeline, pipeline->options, NULL};
 
 	apply_rules(name_rules, &use, pipeline->given);
-	advise_on_patterns(pipeline, "include", pipeline->options->include);
-	advise_on_patterns(pipeline, "exclude", pipeline->options->exclude);
-	advise_on_patterns(pipeline, "expect", pipeline->options->expect);
+	tk_review_table_patterns(pipeline, applied);
 	if (pipeline->options->column_rules != NIL && tk_has_option(pipeline->given, "column_rules"))
-		advise_on_column_rules(pipeline);
+		advise_on_column_rules(pipeline, applied);
 	if (pipeline->options->table_rules != NIL && tk_has_option(pipeline->given, "table_rules"))
-		advise_on_table_rules(pipeline);
+		advise_on_table_rules(pipeline, applied);
+}
+
+static bool
+has_hiding_patterns(Jsonb *given)
+{
+	return tk_has_option(given, "column_rules") || tk_has_option(given, "table_rules") || tk_has_option(given, "exclude");
 }
 
 /* A table that the patterns want may join only later, as when it is busy. */
 static bool
 review_call(void *arg)
 {
-	TkPlannedPipeline *pipeline = (TkPlannedPipeline *) arg;
+	TkPlannedPipeline *pipeline = &((CallReview *) arg)->pipeline;
 	const TkDefinition *d = pipeline->existing;
 	List	   *relids = NIL;
 	ListCell   *lc;
 
-	if (tk_has_option(pipeline->given, "column_rules") || tk_has_option(pipeline->given, "topic_rules") ||
-		tk_has_option(pipeline->given, "table_rules") || tk_has_option(pipeline->given, "rename"))
+	if (has_hiding_patterns(pipeline->given) || tk_has_option(pipeline->given, "topic_rules") ||
+		tk_has_option(pipeline->given, "rename"))
 		relids = tk_make_oid_set(list_concat_copy(tk_published_oids(d), tk_tables_wanted_by_patterns(d)));
 	foreach(lc, relids)
 	{
@@ -713,20 +667,27 @@ review_call(void *arg)
 		table->sent = tk_load_sent_table(d, lfirst_oid(lc));
 		pipeline->tables = lappend(pipeline->tables, table);
 	}
-	advise_on_names(pipeline);
+	advise_on_names(pipeline, ((const CallReview *) arg)->applied);
 	return false;				/* releases the locks on the extension's tables */
 }
 
-/* The tables aren't locked, so reading them can fail.  Advice must not make the call fail. */
+/*
+ * The tables aren't locked, so reading them can fail.  Advice must not make the call fail, but a pattern that can't be
+ * judged does.
+ */
 void
-tk_warn_of_unmatched_options(const TkDefinition *d, Jsonb *given)
+tk_review_given_options(const TkDefinition *d, Jsonb *given, const TkPipelineOptions *before)
 {
 	TkCheckReport report = {NIL};
-	TkPlannedPipeline pipeline = {.report = &report,.d = *d,.options = tk_options_of(d),.existing = d};
+	CallReview	call = {.pipeline = {.report = &report,.d = *d,.options = tk_options_of(d),.existing = d}};
+	ErrorData  *error;
 
-	pipeline.given = tk_merge_options(tk_no_options(), given);
-	(void) tk_try_subtransaction(review_call, &pipeline);
-	tk_warn_of_rows(&report, "pipeline", d->name);
+	call.pipeline.given = tk_merge_options(tk_no_options(), given);
+	call.applied = before != NULL ? before : &no_options;
+	error = tk_try_subtransaction(review_call, &call);
+	if (error != NULL && tk_checks_patterns && has_hiding_patterns(call.pipeline.given))
+		ReThrowError(error);
+	tk_raise_pattern_rows(&report, "pipeline", d->name);
 }
 
 /* The masks of a child hold for its parent too. */
@@ -762,7 +723,7 @@ tk_advise_on_idle_options(const TkPlannedPipeline *pipeline)
 	apply_rules(pipeline_rules, &use, chosen);
 	if (pipeline->existing == NULL && pipeline->d.routing.leaves)
 		apply_rules(creation_rules, &use, pipeline->d.raw_options);
-	advise_on_names(pipeline);
+	advise_on_names(pipeline, pipeline->existing == NULL && pipeline->d.name[0] != '\0' ? &no_options : NULL);
 	foreach(lc, pipeline->tables)
 	{
 		use.table = ((const TkPlannedTable *) lfirst(lc))->sent;

@@ -143,7 +143,8 @@ $plan = plan_with("include: public\\..*\n  exclude: public\\.api_keys" =>
 	"    exclude: public\\.api_keys|public\\.events\n" => "    exclude: public\\.api_keys|public\\.events|crm\\.tokens\n");
 like($plan, qr/^0: (?!.*matches no).*\+ table crm.leads/s, 'a table that the source excludes counts as matched');
 is_deeply(list_messages(plan_with(email => '(email|birthday)')),
-	['pipeline "remarked": ".*\.birthday" in "column_rules" matches no column'], 'a word that is near nothing is shown');
+	[ 'pipeline "remarked", option column_rules: ".*\.birthday" in the pattern ".*\.(email|birthday)" of rule 1 matches '
+		  . 'no column of a sent table' ], 'a word that is near nothing is shown');
 like(plan_with('    column_rules' => "    subject_strategy: record\n    column_rules"),
 	qr/^WARNING: .*option subject_strategy: it has no effect/m, 'an option without effect is named');
 like(plan_with('  include' => "  password: other\n  include", "kafka:" => "metrics: 1\nkafka:"),

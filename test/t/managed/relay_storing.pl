@@ -70,6 +70,9 @@ like(try_sql($relay, q(CALL kafka.alter_relay('st', exclude => '*.late'))), qr/E
 like(try_sql($relay, q(CALL kafka.alter_relay('st', exclude => 'late'))),
 	qr/WARNING:  relay "st", argument exclude: .* matches no table\nHINT:  Perhaps you meant '\Q.*[.]late'/,
 	'... and a bare name of a table that only the source has');
+like(try_sql($relay, q(CALL kafka.alter_relay('st', exclude => 'public.(late|itmes)'))),
+	qr/ERROR:  relay "st", argument exclude: .* matches no table, but nearly matches public.items/,
+	'a slip that would have a table copied is refused');
 is(try_sql($relay, qq(CALL kafka.alter_relay('st', exclude => '$_'))), '', "no warning for '$_'")
   foreach '.*[.]late', '';
 like(set_store($_), qr/ERROR.*option "store"/s, "the value $_ is refused")

@@ -114,8 +114,16 @@ SQL
 set_read_rate($relay, 2);
 create_pipeline($relay, 'sy', settle => 0, options => { include => 'public.(docs|quiet|outbox|keyless)',
 	toast => 'fetch', topic_partitions => 1, tables => { outbox => { route => 'outbox' } } });
-wait_until { query($relay, q(SELECT count(*) FROM kafka.stat_progress_snapshots
-	WHERE waits_for = 'max_read_rate' AND rows > 0 AND blocks_total > 0)) } 'the progress of the snapshot';
+
+# So low a rate allows one read, which may bring no row. Each other rate allows one more.
+my $rate = 2;
+wait_until {
+	my $progress = query($relay, q(SELECT max(rows) FILTER (WHERE blocks_total > 0) FROM kafka.stat_progress_snapshots
+		WHERE waits_for = 'max_read_rate'));
+
+	set_read_rate($relay, ++$rate) if $progress eq '0';
+	return $progress;
+} 'the progress of the snapshot';
 query($source, q(SELECT pg_create_logical_replication_slot('oracle', 'test_decoding')));
 my $load = IPC::Run::start([ qw(pgbench -n -R 15 -T 3600 -f), $script, $source->connstr('postgres') ], '>&', \my $output);
 set_read_rate($relay, ($rows * 2) . 'kB');

@@ -183,7 +183,7 @@ sub omitting { return (column_rules => [ { pattern => $_[0], mask => 'omit' } ])
 # Returns the messages of a call that is rolled back.
 sub said_by { return try_sql($node, "BEGIN; $_[0]; ROLLBACK"); }
 
-sub meant { return $_[0] =~ /^HINT:  Perhaps you meant (".*")\.$/m ? JSON::PP->new->decode("[$1]")->[0] : $_[0]; }
+sub meant { return $_[0] =~ /^HINT:  Perhaps you meant (".*")\.(?: If .*)?$/m ? JSON::PP->new->decode("[$1]")->[0] : $_[0]; }
 
 subtest 'patterns that match nothing' => sub {
 	my %typed = (
@@ -203,11 +203,14 @@ subtest 'patterns that match nothing' => sub {
 				$columns, 'the hint corrects ' . $pattern =~ s/\s+$//r);
 		}
 	}
-	unlike(said_by(alter_sql(omitting('.*\.(email|fax)|.*[.|]PHONE|.*\|?[[:alpha:]|]{1,2}one'))), qr/matches|ERROR/,
-		'only top-level alternatives must match');
-	like(said_by(alter_sql(omitting('.*[.]email|.*[.]iban'))),
-		qr/WARNING: .* "\Q.*[.]iban\E" in the pattern .* of rule 1 matches no column.*\nHINT:  Correct it/,
+	unlike(said_by(alter_sql(omitting('.*\.(email|phone)|.*[.|]PHONE|.*\|?[[:alpha:]|]{1,2}one'))),
+		qr/matches|ERROR/, 'a bar in brackets or after a backslash ends no alternative');
+	my $future = alter_sql(omitting('.*[.]email|.*[.]iban'));
+	my $refusal = said_by($future);
+	like($refusal, qr/ERROR: .* "\Q.*[.]iban\E" in the pattern .* of rule 1 matches no column.*\n.*\nHINT:  Correct it/,
 		'an alternative that resembles no name');
+	like(said_by(($refusal =~ /first run (SET .*)\.$/m)[0] . "; $future"), qr/\A(?!.*ERROR).*WARNING: .*iban/s,
+		'... gets only a warning after the statement of the hint');
 	is(meant(said_by(alter_sql(@$_[ 0, 1 ]))), $_->[2], "$_->[0]: $_->[1]")
 	  foreach [ exclude => 'audit', 'audit[.].*' ], [ include => 'audit.log_*', 'audit[.]log_.*' ],
 	  [ expect => 'public.member', 'public[.]members' ];
@@ -217,9 +220,9 @@ subtest 'patterns that match nothing' => sub {
 	my $arguments = q('{members}', options => '{"column_rules": [{"pattern": "phone", "mask": "omit"}]}');
 	my $row = query($node, "SELECT format(E'%s: %s\\nHINT:  %s', item, found, hint) "
 		  . "FROM kafka.check('kafka', 'slips_new', $arguments) WHERE item = 'option column_rules'");
-	like(said_by("CALL kafka.create_pipeline('slips_new', 'kafka', $arguments)"),
-		qr/WARNING:  pipeline "slips_new", \Q$row\E$/m, 'create_pipeline says what check() says');
-	query($node, alter_sql(omitting('iban'), exclude => 'future'));
+	like(said_by("CALL kafka.create_pipeline('slips_new', 'kafka', $arguments)") =~ s/^DETAIL: .*\n//mr,
+		qr/ERROR:  pipeline "slips_new", \Q$row\E$/m, 'create_pipeline says what check() says');
+	query($node, 'SET transactional_kafka.check_patterns = off; ' . alter_sql(omitting('iban'), exclude => 'future'));
 	is(said_by(alter_sql(retained_checkpoints => 7)), '', 'a call is silent about the options that it does not give');
 };
 

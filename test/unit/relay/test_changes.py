@@ -1,6 +1,5 @@
 """Which options a file changes, and which changes need permission."""
 import copy
-import re
 import unittest
 
 from kafka_relay.capacity import find_lacks
@@ -8,14 +7,8 @@ from kafka_relay.defaults import complete_stored, omit_unnamed_defaults
 from kafka_relay.document import Hidden, Node
 from kafka_relay.guards import Column, Keys, State, Table, object_to_change, object_to_joining, warn_of_late_masks
 from kafka_relay.options import find_changes, find_table_changes, merge, show
-from kafka_relay.patterns import expand_groups, respell, split_option
+from kafka_relay.patterns import expand_groups, split_option
 from kafka_relay.places import find_place
-from kafka_relay.rules import list_new_words
-
-
-def list_misspelled(pattern, names):
-    return [name for name in names if not re.fullmatch(pattern, name)
-            and any(re.fullmatch(each, name, re.IGNORECASE) for each in respell(pattern, names))]
 
 
 def make_rules(*pairs):
@@ -73,38 +66,6 @@ class CapacityTest(unittest.TestCase):
 
 
 class ExcludesTest(unittest.TestCase):
-    NAMES = "public.api_keys", "public.orders", "public.orders_2025"
-
-    def test_one_wrong_letter_is_near(self):
-        for pattern in r"public\.api_key", r".*[.]apikeys$", "api-keys", r"public\.API_kyes", r"public\.api_keyss":
-            self.assertEqual(list_misspelled(pattern, self.NAMES), ["public.api_keys"], pattern)
-
-    def test_future_tables_are_not_near(self):
-        for pattern in r"public\.orders_2026", r"public\.orders_[0-9]+", r"public\.orders_old", r"public\.orders_.*":
-            self.assertEqual(list_misspelled(pattern, self.NAMES), [], pattern)
-
-    def test_a_few_wrong_letters_are_near(self):
-        names = [f"public.{name}" for name in ("addresses", "oauth2_tokens", "payment_cards", "audit_log", "log")]
-        patterns = r"public\.address", "oauth_tokens", "payment_crad.*", "audit_", "lgo"
-        for pattern, name in zip(patterns, names, strict=True):
-            self.assertEqual(list_misspelled(pattern, names), [name], pattern)
-
-    def test_future_partitions_are_not_near_their_neighbours(self):
-        names = [f"public.{name}" for name in ("orders", "order_items", "orders_items", "orders_2030", "orders_new",
-                                               "card_transactions", "logins", "threshold")]
-        for pattern in ("orders_2031", "orders_p.*", r"orders_p\d{4,6}", "orders_old", "card_transactions_.*",
-                        "card_transactions_p.*", "card_transactions_old", "log_.*", ".*_old"):
-            self.assertEqual(list_misspelled(rf"public\.{pattern}", names), [], pattern)
-
-    def test_columns_are_near_only_in_the_tables_of_the_pattern(self):
-        names = ["public.users.iban", "public.users.id", "public.users.first_name", "public.banks.iban"]
-        self.assertEqual(list_misspelled(r"public\.users\.ibna", names), ["public.users.iban"])
-        for pattern in r".*\.ip", r".*\.last_name":
-            self.assertEqual(list_misspelled(pattern, names), [], pattern)
-
-    def test_an_applied_word_is_not_new(self):
-        self.assertEqual(list_new_words(["x.(a|b|c)|y"], ["x.(a|b)\n"]), ["x.c"])
-
     def test_only_outer_commas_separate_patterns(self):
         self.assertEqual(split_option(r"p_\d{4,6}, [],](a,b) ,\(,c{,d}"),
                          [r"p_\d{4,6}", "[],](a,b)", r"\(", "c{", "d}"])
