@@ -21,6 +21,9 @@ shared_buffers = 32MB
 jit = off
 log_statement = none
 log_min_error_statement = panic
+
+# The rules of a scenario also name the columns that its migrations will add.
+transactional_kafka.check_patterns = off
 END
 
 # Returns the generator's argument for a server with a relay.

@@ -226,7 +226,7 @@ pipelines:
 END
 $second->write_file($file =~ s/ +set_replica_identity.*\n//r);
 $plan = $second->run_script([ 'plan', Container::list_stage_settings() ]);
-like($plan, qr/^0: No relay runs here(?!.*matches no table)/s, 'the first plan accepts an inherited "exclude"');
+like($plan, qr/^0: No relay runs here(?!.*WARNING: +pipeline \N*matches no table)/s, 'the first plan accepts an inherited "exclude"');
 like($plan, qr/^HINT: .*"set_replica_identity: true" below "source"/m, 'the first plan proposes a line for the file');
 $second->write_file($file);
 $second->start;

@@ -22,7 +22,9 @@ my $is_unstored = ($ENV{TK_STORE} // '') eq 'off';
 my @databases = qw(direct postgres);
 my ($example) = read_section('tables', 'Hide personal data by rules') =~ /"column_rules": (\[.*?\])\}'/s;
 
-query($node, $_) foreach 'ALTER ROLE ALL SET log_statement = none', 'CREATE DATABASE direct';
+# Many rules here are for the tables and names that a migration will bring.
+query($node, $_) foreach 'ALTER ROLE ALL SET log_statement = none', 'CREATE DATABASE direct',
+  'ALTER ROLE ALL SET transactional_kafka.check_patterns = off';
 create_server($node, database => 'direct');
 
 # Returns the WARNINGs of the session beside the pipeline.

@@ -5,6 +5,7 @@ from dataclasses import replace
 from kafka_relay.document import Hidden
 from kafka_relay.guards import Column, Keys, State, Table, object_to_change
 from kafka_relay.permission import Objection, Permission, conceal, make_code
+from kafka_relay.problems import Problem
 from kafka_relay.relay import name_database
 
 
@@ -27,6 +28,13 @@ class PermissionTest(unittest.TestCase):
 
     def test_a_code_stays_in_later_versions(self):
         self.assertEqual(make_code([reveal("card")]), "b210aaff")
+
+    def test_no_name_begins_a_line_of_a_refusal_or_a_warning(self):
+        name = "note\r\x1b[2K\n  + table forged"
+        self.assertEqual([line[:7] for line in str(refuse([reveal(name)])).splitlines()],
+                         ["ERROR: ", "DETAIL:", "HINT:  "])
+        warning = Problem(name, name, name).format("WARNING")
+        self.assertNotRegex(warning, r"(?m)[\r\x1b]|^ {0,4}\+")
 
     def test_each_field_counts_but_not_the_text(self):
         code = make_code([self.MOVE])

@@ -94,6 +94,10 @@ class SettingsTest(unittest.TestCase):
         self.assertEqual(self.read_pipeline("tables: {places: {mask: {'addr:street': omit}}}"),
                          {"tables": {"public.places": {"mask": {"addr:street": "omit"}}}})
 
+    def test_a_key_in_quotes_merges_nothing(self):
+        self.assertEqual(self.read_pipeline("tables: {places: {mask: {'<<': omit}}}"),
+                         {"tables": {"public.places": {"mask": {"<<": "omit"}}}})
+
     def test_the_connection_string_names_the_files_of_the_volume(self):
         access = {"RELAY_SOURCE_PASSWORD": "hush", "RELAY_SOURCE_CA": "CERTIFICATE-----"}
         for query, ca in ("", "kafka-relay.crt"), ("?sslrootcert=system", "system"):
