@@ -36,7 +36,7 @@ The modules above need no server, and test/unit/relay tests them.
   excludes    finds the slips in new patterns of "exclude"
   rules       finds the slips in new rules that hide something
   unmatched   finds the applied patterns that match nothing, for "status"
-  patterns    takes regular expressions apart, and finds near names
+  patterns    takes regular expressions apart, and lets the extension match and review them
   outlines    tells whether two patterns can match the same name
   trial       makes the changes in a transaction that is rolled back
   apply       "kafka-relay apply"

@@ -25,7 +25,7 @@ COMMENT ON FUNCTION kafka.split_pattern(text) IS 'internal: the top-level altern
 
 -- Returns each escape, pair of brackets, bound, beginning of a group and word, and each other character.
 CREATE FUNCTION kafka.list_pattern_tokens(pattern text) RETURNS text[]
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp SET standard_conforming_strings = on AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET standard_conforming_strings = on AS $$
 	SELECT ARRAY(SELECT (regexp_matches(pattern,
 		'\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^]\\])*\]|\{\d[\d,]*\}|\((?:\?<?.)?|[\w-]+|.', 'g'))[1])
 $$;
@@ -139,7 +139,7 @@ END $$;
 COMMENT ON FUNCTION kafka.guess_pattern(text, text[], text) IS 'internal: the likely spelling of a pattern';
 
 CREATE FUNCTION kafka.is_near(typed text, name text) RETURNS boolean
-AS 'MODULE_PATHNAME', 'tk_is_near' LANGUAGE C STRICT IMMUTABLE;
+AS 'MODULE_PATHNAME', 'tk_is_near' LANGUAGE C STRICT STABLE;
 COMMENT ON FUNCTION kafka.is_near(text, text) IS 'internal: whether a word may be a mistyped name';
 
 -- Returns the exposed names that a word would match if one of its schemas, tables or columns were a near one.  The word
