@@ -71,6 +71,22 @@ WHERE obstacle LIKE '%can''t have its type%' AND description #> '{missing_types,
 
 ALTER TABLE kafka.written_topic ADD producers bigint[], ADD producers_cluster text;
 
+-- A dump tells where its restored pipelines ask for their originals.  secure_schema() hides the table from logical
+-- decoding, so it comes before the first row, and it would revoke the grant.
+CREATE TABLE kafka.pipeline_home (
+	pipeline_id integer PRIMARY KEY,		-- a reference would lock the pipeline's row
+	progress_topic text NOT NULL
+);
+SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline_home',
+	'WHERE pipeline_id IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping)');
+CREATE TRIGGER guard_definitions BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON kafka.pipeline_home
+	FOR EACH STATEMENT EXECUTE FUNCTION kafka.guard_definitions();
+ALTER TABLE kafka.pipeline_home ENABLE ALWAYS TRIGGER guard_definitions;
+SELECT kafka.secure_schema();
+GRANT SELECT ON kafka.pipeline_home TO PUBLIC;
+INSERT INTO kafka.pipeline_home
+SELECT pipeline_id, progress_topic FROM kafka.pipeline_state WHERE started AND progress_topic IS NOT NULL;
+
 -- A dump has the row of a removed child, which would otherwise be sent as its parent after the restore.
 SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline_table', $$WHERE (dropped_at IS NULL OR options ? 'mask'
 	OR "table" IN (SELECT inhrelid FROM pg_catalog.pg_inherits JOIN pg_catalog.pg_class c ON c.oid = inhrelid

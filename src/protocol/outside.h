@@ -98,6 +98,9 @@ extern void tk_report_standby_wait(void);
 /* Says that the start begins to ask whether another server runs the pipeline, or that none has answered. */
 extern void tk_report_probing(bool begins);
 
+/* Says that the start of a promoted server waits, because its old primary answers. */
+extern void tk_report_old_primary(const char *server);
+
 /* Returns when a relay's new pipeline may fence the pipeline of the lost relay: see worker/heir.c. */
 extern void tk_await_inheritance(void);
 

@@ -52,6 +52,7 @@ typedef struct TkPipeline
 	/* Kafka */
 	const TkKafkaConf *conf;
 	const char *progress_topic;
+	const char *dumped_topic;	/* that of the original, until a restored pipeline has started; else NULL */
 	const char *prefix;			/* transactional_id_prefix */
 	const char *name;			/* of the pipeline */
 	const char *server;			/* "<host>:<port>", which names this server in probes */

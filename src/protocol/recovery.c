@@ -128,13 +128,28 @@ tk_next_instance(uint64_t branch, uint64_t previous, uint64_t site)
 	return (branch & BRANCH) | (mix_bits(mix_bits(site) + previous) & ~BRANCH);
 }
 
-/* A promoted standby is a copy too, but somebody has chosen it.  pg_upgrade begins the timelines anew. */
+bool
+tk_is_site_of_last_start(const TkRemembered *mine)
+{
+	return mine->instances[1] == tk_next_instance(mine->instances[1], mine->instances[0], mine->site);
+}
+
+/* pg_upgrade begins the timelines anew. */
+bool
+tk_follows_promotion(const TkProgress *p, const TkRemembered *mine)
+{
+	return p->timeline != mine->timeline && !is_inherited(p, mine);
+}
+
+/*
+ * After a promotion the site proves something only for a start that has chosen a new branch.  An earlier start was that
+ * of a former primary, which has been a standby since.
+ */
 bool
 tk_may_be_copy(const TkProgress *p, const TkRemembered *mine)
 {
-	if (p->timeline != mine->timeline && !is_inherited(p, mine))
-		return false;
-	return mine->instances[1] != tk_next_instance(mine->instances[1], mine->instances[0], mine->site);
+	return !tk_is_site_of_last_start(mine) ||
+		(tk_follows_promotion(p, mine) && tk_is_same_branch(p->instance, mine->instances[1]));
 }
 
 bool

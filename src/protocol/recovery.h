@@ -130,6 +130,12 @@ extern uint64_t tk_timeline_end(const TkRemembered *mine, uint32_t timeline);
 /* Returns the instance that follows "previous" on this site, in the same branch as the number "branch". */
 extern uint64_t tk_next_instance(uint64_t branch, uint64_t previous, uint64_t site);
 
+/* Was the pipeline's last start in this data directory, since the kernel has booted? */
+extern bool tk_is_site_of_last_start(const TkRemembered *mine);
+
+/* Was this server promoted after the record was written? */
+extern bool tk_follows_promotion(const TkProgress *progress, const TkRemembered *mine);
+
 /* tk_judge() has accepted the record.  Could the server that has written it be another one, and still be running? */
 extern bool tk_may_be_copy(const TkProgress *progress, const TkRemembered *mine);
 

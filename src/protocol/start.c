@@ -648,14 +648,13 @@ tk_recover(void)
 	lost = acquire_slot();		/* 0 */
 	if (tk_pipeline->accepting && tk_pipeline->relayed != NULL && tk_pipeline->relayed->inherits)
 		tk_await_inheritance();
+	if (tk_pipeline->dumped_topic != NULL && !tk_pipeline->accepting)
+		tk_rule_out_dumped_original();
 	tk_pool_create();
 	tk_check_progress_topic();
 	found = judge_before_fencing(&progress);	/* 1 */
 	if (may_be_copy(found))
-	{
-		tk_probe_for_original(found->instance, lost);
-		found = judge_before_fencing(&progress);	/* the original may have restarted meanwhile */
-	}
+		found = tk_rule_out_original(&progress, judge_before_fencing, lost);
 	redrive(found);				/* 2 */
 	if (lost != NULL)
 		tk_stop_sticky(TK_STATE_SLOT_LOST, TK_BECAUSE(SLOT_GONE), "%s", lost);

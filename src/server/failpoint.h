@@ -24,6 +24,7 @@
 	X(RECOVERY_START, "recovery-start") \
 	X(AFTER_SLOT_CREATE, "after-slot-create") \
 	X(AFTER_PROGRESS_READ, "after-progress-read") \
+	X(AFTER_PROBES, "after-probes") \
 	X(BEFORE_REDRIVE, "before-redrive") \
 	X(AFTER_REDRIVE, "after-redrive") \
 	X(AFTER_INIT_TRANSACTIONS, "after-init-transactions") \

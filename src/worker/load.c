@@ -331,6 +331,24 @@ tk_pipeline_load_planned(const TkDefinition *d, const List *tables)
 				 errmsg("server \"%s\" was dropped", d->server_name)));
 }
 
+static void
+load_site(void)
+{
+	MemoryContextSwitchTo(pipeline.context);
+	pipeline.remembered.site = tk_identify_site();
+	pipeline.server = tk_name_server();
+}
+
+/* Until the first start here, kafka.pipeline_home has what a dump or a template has brought. */
+static const char *
+find_dumped_topic(const TkDefinition *d)
+{
+	const TkRow *home = tk_find_row("pipeline_home", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id)));
+	const char *topic = home != NULL ? tk_get_text(home, "progress_topic") : NULL;
+
+	return topic != NULL && strcmp(topic, pipeline.progress_topic) != 0 ? topic : NULL;
+}
+
 /* In a transaction.  False: there is nothing to run. */
 static bool
 load_definition(void)
@@ -346,9 +364,8 @@ load_definition(void)
 		tk_claim_progress_topic(pipeline.entry, pipeline.progress_topic);
 	tk_claim_transactional_ids(pipeline.entry, tk_transactional_ids(pipeline.prefix, d->name));
 	pipeline.publications = tk_publication_list(d);
-	MemoryContextSwitchTo(pipeline.context);
-	pipeline.remembered.site = tk_identify_site();
-	pipeline.server = tk_name_server();
+	load_site();
+	pipeline.dumped_topic = pipeline.remembered.started ? NULL : find_dumped_topic(d);
 	pipeline.takeover = tk_load_takeover(d->pipeline_id);
 	tk_produce_load_keys(pipeline.context, pipeline.entry);
 	tk_committable_init();
@@ -369,6 +386,33 @@ tk_pipeline_load(void)
 	if (wanted)
 		load_timelines(&pipeline.remembered);
 	return wanted;
+}
+
+bool
+tk_pipeline_load_for_probes(TkPipelineStateKind *stopped_as)
+{
+	const TkDefinition *d;
+	TkState		state = {0};
+
+	tk_transaction_begin();
+	MemoryContextSwitchTo(pipeline.context);
+	d = OidIsValid(tk_lock_catalog()) ? tk_definition_by_id(pipeline.entry->pipeline_id) : NULL;
+	if (d != NULL && !d->dropping)
+		tk_state_load(d, &state);
+	if (d != NULL && state.started)
+	{
+		pipeline.definition = d;
+		pipeline.name = d->name;
+		load_site();
+		load_state(&state);
+		load_options(tk_options_of(d), &state);
+		load_relayed(d, &state);
+		pipeline.conf = tk_server_conf(d);
+		*stopped_as = state.sticky_state != NULL ? tk_state_find(state.sticky_state) : TK_STATE_STOPPED;
+	}
+	tk_transaction_commit();
+	MemoryContextSwitchTo(pipeline.context);
+	return pipeline.conf != NULL;
 }
 
 void

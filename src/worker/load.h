@@ -26,6 +26,12 @@ extern bool tk_pipeline_load(void);
 extern bool tk_pipeline_load_for_reading(void);
 
 /*
+ * Loads only what probes and their answers need, also of a pipeline that is not to run.  *stopped_as is its durable
+ * state, or STOPPED.  Returns false if the pipeline has not started in this database.
+ */
+extern bool tk_pipeline_load_for_probes(TkPipelineStateKind *stopped_as);
+
+/*
  * Loads the options of its tables again, and returns the set of tables whose rows in kafka.pipeline_table have changed.
  * To be called in a transaction.
  */

@@ -64,6 +64,13 @@ read_heartbeat_times(void)
 	return times;
 }
 
+void
+tk_answer_with_heartbeats(void)
+{
+	if (tk_pipeline->relayed != NULL)
+		tk_answer_with_times(read_heartbeat_times);
+}
+
 /*
  * Waits for the notes, because writing them also shows whether another relay has adopted the slot.  A new heir waits
  * without a limit: it accepts any progress record, so it would otherwise fence the pipeline that has replaced it.
@@ -78,7 +85,7 @@ tk_await_notes(void)
 
 	if (relayed == NULL)
 		return;
-	tk_answer_with_times(read_heartbeat_times);
+	tk_answer_with_heartbeats();
 	while ((state = tk_relay_notes_hook(since_us)) <= TK_NOTES_PENDING &&
 		   (relayed->inherits || ((relayed->confirms || state == TK_NOTES_UNKNOWN) && tk_ms_until(give_up) > 0)))
 		tk_pause_for_relay(POLL_MS);

@@ -16,6 +16,9 @@ extern const TkRow *tk_fetch_row(TkStatement *statement, Datum *values, const ch
 /* Sleeps for at most this time, and ends the process if the pipeline is to stop or to restart. */
 extern void tk_pause_for_relay(long ms);
 
+/* Lets the answers to probes tell whether the source accepts the relay's heartbeats.  An heir goes by that. */
+extern void tk_answer_with_heartbeats(void);
+
 /* Before recovery: waits for the notes at the source, and stops the pipeline if its relay has been replaced. */
 extern void tk_await_notes(void);
 

@@ -326,6 +326,21 @@ tk_report_probing(bool begins)
 }
 
 void
+tk_report_old_primary(const char *server)
+{
+	static bool is_logged = false;
+	const char *reason = psprintf("waits, because its old primary \"%s\" still has it", server);
+	TkDiagnosis diagnosis = TK_BECAUSE(PROBING, "if that server stops within a minute, and otherwise stops as fenced");
+
+	if (!is_logged)
+		ereport(WARNING,
+				(errmsg("pipeline \"%s\" %s", NameStr(tk_pipeline->entry->name), reason),
+				 tk_errcause(NameStr(tk_pipeline->entry->name), diagnosis)));
+	is_logged = true;
+	tk_show_wait(reason, diagnosis);
+}
+
+void
 tk_report_redrive(int64_t checkpoint_id, const char *reason)
 {
 	ereport(LOG,

@@ -461,12 +461,17 @@ tk_progress_format(const TkProgress *progress, char *value, size_t size)
 	return sizeof(payload);
 }
 
+/* The progress topic of the pipeline that was dumped, and the instance of its only record */
+#define DUMPED_TOPIC "dumped"
+#define DUMPED_INSTANCE 4711
+static int	dumped_reader;
+
 TkProgressReader *
 tk_progress_reader_create(const TkKafkaConf *conf, const char *topic, TkKafkaError *error)
 {
 	static int	reader;
 
-	return (TkProgressReader *) &reader;
+	return (TkProgressReader *) (strcmp(topic, DUMPED_TOPIC) == 0 ? &dumped_reader : &reader);
 }
 
 bool
@@ -494,6 +499,12 @@ tk_progress_read(TkProgressReader *reader, const TkKafkaWait *wait, TkProgress *
 	{
 		run_clock(sim.now + 100 * MS < until ? sim.now + 100 * MS : until);
 		return fail(error, TK_KAFKA_RETRY, 0);
+	}
+	if (reader == (TkProgressReader *) &dumped_reader)
+	{
+		*found = true;
+		progress->instance = DUMPED_INSTANCE;
+		return TK_KAFKA_OK;
 	}
 	number = partition->progress;
 	if (mutation == READ_UNCOMMITTED)

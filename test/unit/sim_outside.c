@@ -90,7 +90,7 @@ tk_failpoint(TkFailpoint point)
 		sim.crash_at = sim.steps + (unsigned) between(5, 12);
 		sim.crash_by = DEATH_SERVER;
 	}
-	if (sim.is_clone && (point == TK_FP_BEFORE_REDRIVE || point == TK_FP_AFTER_INIT_TRANSACTIONS))
+	if (does_original_run() && (point == TK_FP_BEFORE_REDRIVE || point == TK_FP_AFTER_INIT_TRANSACTIONS))
 		violated("a copy of the server uses the transactional ids of the running original");
 	if (point == TK_FP_ORDERLY_STOP)
 		HAPPENED(ORDERLY_STOP);
@@ -278,9 +278,9 @@ tk_stop_sticky(TkPipelineStateKind state, TkDiagnosis diagnosis, const char *rea
 	va_start(args, reason);
 	vsnprintf(text, sizeof(text), reason, args);
 	va_end(args);
-	if (state == TK_STATE_FENCED && sim.is_clone)
+	if (state == TK_STATE_FENCED && sim.original_until == NEVER)
 	{
-		HAPPENED(CLONE_STOPPED);
+		count_stopped_clone();
 		TRACE("stops rightly: %s", text);
 		longjmp(run_end, STOPPED_RIGHTLY);
 	}

@@ -148,7 +148,9 @@ typedef enum Happening
 	HAPPENED_ADOPTED,
 	HAPPENED_CLONE_STOPPED,
 	HAPPENED_PROBED_IN_VAIN,
-	HAPPENED_PROBED_BESIDE_ZOMBIE,
+	HAPPENED_OLD_PRIMARY_AWAITED,
+	HAPPENED_PROMOTED_CLONE_STOPPED,
+	HAPPENED_RESTORED_CLONE_STOPPED,
 	HAPPENED_LOST_TAIL,
 	HAPPENED_COPIED,
 	HAPPENED_COPY_WAITED,
@@ -556,8 +558,9 @@ typedef struct Sim
 	uint32_t	timeline;
 	struct TkFork forks[TIMELINES];
 	uint64_t	site;
-	bool		is_clone;		/* the original is still running */
-	uint64_t	other_instances[2]; /* another server answers probes for these */
+	bool		is_restored;	/* the pipeline comes from a dump */
+	int64_t		original_until; /* the original of this server runs until then; NEVER: this server is a clone */
+	uint64_t	other_instances[2]; /* the original answers probes for these */
 	int			prefix;			/* of the definition */
 	int			max_concurrent;
 	bool		stop_wanted;

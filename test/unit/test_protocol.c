@@ -191,10 +191,12 @@ make_markers_world(void)
 static void
 make_special_world(uint64_t seed)
 {
+	tk_test_speedup = SHORT_PROBES;
 	switch (seed % 50)
 	{
 		case 1:					/* new containers, and copies of the server */
 		case 2:
+			tk_test_speedup = 1;
 			sim.moves = 600;
 			sim.fails_over = true;
 			sim.crashes_left = 4;
@@ -217,6 +219,11 @@ make_special_world(uint64_t seed)
 			sim.repeats_repair = true;
 			sim.offline_at_marker = 300;
 			sim.transaction_timeout = 500 * MS;
+			sim.calm_at += 10 * SECOND;
+			break;
+		case 25:				/* a dump that is restored, with or without its original */
+			tk_test_speedup = 1;
+			restore_dump();
 			sim.calm_at += 10 * SECOND;
 			break;
 		default:
@@ -313,6 +320,7 @@ load_pipeline(void)
 	p->checkpoint_timeout = 600000;
 	p->transaction_timeout = sim.transaction_timeout == NEVER ? INT_MAX - 1 : (int) (sim.transaction_timeout / 1000);
 	p->progress_topic = "2";	/* PROGRESS_PARTITION */
+	p->dumped_topic = sim.is_restored && !sim.catalog.started ? DUMPED_TOPIC : NULL;
 	p->watermark_interval = sim.watermark_interval;
 	p->watermark_topic = sim.watermark_interval > 0 ? topic_names[WATERMARK_PARTITION] : NULL;
 	p->prefix = prefixes[sim.prefix];
@@ -398,9 +406,9 @@ promote(void)
 	sim.catalog.confirmed = sim.catalog.confirmed_on_disk;
 	sim.forks[sim.timeline - 1].timeline = sim.timeline;
 	sim.forks[sim.timeline - 1].end_lsn = end;
+	move_server(choose_end_of_primary());
 	sim.timeline++;
 	sim.nsnapshots = 0;
-	move_server(true);
 	TRACE("promoted: timeline %u from %" PRIu64 " on", sim.timeline, end);
 }
 
@@ -452,13 +460,10 @@ process_has_ended(Death how)
 		HAPPENED(SLOT_WENT_BACK);
 		sim.catalog.confirmed = sim.catalog.confirmed_on_disk;
 	}
-	if (sim.standby && sim.nsnapshots > 0 && !sim.calm && !sim.is_clone && how == DEATH_SERVER && chance(700))
+	if (sim.standby && sim.nsnapshots > 0 && !sim.calm && !does_original_run() && how == DEATH_SERVER && chance(700))
 		promote();
-	else if (how == DEATH_SERVER && sim.moves > 0 && !sim.is_clone && chance(sim.moves))
-	{
-		sim.is_clone = can_be_copied() && chance(300);
-		move_server(sim.is_clone);
-	}
+	else if (how == DEATH_SERVER && sim.moves > 0 && !does_original_run() && chance(sim.moves))
+		move_server(can_be_copied() && chance(300) ? NEVER : 0);
 	if (sim.catalog.slot_created && sim.catalog.accepted_lsn == 0 && !sim.calm && chance(sim.slot_faults))
 	{
 		TRACE("somebody drops the slot and makes it anew");
@@ -752,7 +757,9 @@ everything_that_can_happen_has_happened(void)
 		[HAPPENED_ADOPTED] = "a promoted server adopted what Kafka holds",
 		[HAPPENED_CLONE_STOPPED] = "a copy of the server stopped, because the original answered",
 		[HAPPENED_PROBED_IN_VAIN] = "a start on another site went on, because nobody answered",
-		[HAPPENED_PROBED_BESIDE_ZOMBIE] = "it did so beside an old primary",
+		[HAPPENED_OLD_PRIMARY_AWAITED] = "a promoted standby waited for the end of its old primary",
+		[HAPPENED_PROMOTED_CLONE_STOPPED] = "a promoted standby stopped, because its primary ran on",
+		[HAPPENED_RESTORED_CLONE_STOPPED] = "a restored dump stopped, because the original answered",
 		[HAPPENED_LOST_TAIL] = "asynchronous commits were lost with a crash of the server",
 		[HAPPENED_COPIED] = "an existing row was copied",
 		[HAPPENED_COPY_WAITED] = "the copy waited until others saw what the stream had sent",
@@ -858,7 +865,10 @@ static const char *const mistakes[MUTATIONS] = {
 	[REPAIR_UNCONFIRMED] = "the ids aren't described again after a repair",
 	[NO_PROBES] = "a start on another site doesn't probe",
 	[PROBES_AT_EACH_START] = "a start on the same site probes",
-	[PROBES_AFTER_PROMOTION] = "a promoted standby probes",
+	[NO_PROBES_AFTER_PROMOTION] = "a promoted standby doesn't probe",
+	[NO_WAIT_FOR_OLD_PRIMARY] = "a promoted standby stops at the first answer of its old primary",
+	[ENDLESS_WAIT_FOR_OLD_PRIMARY] = "a promoted standby waits for its old primary without a limit",
+	[NO_PROBES_AFTER_RESTORE] = "a restored dump doesn't probe",
 	[PROBES_AFTER_REDRIVE] = "a start probes only after its re-drive",
 	[PROBES_FOR_OLDER_INSTANCE] = "a start probes for the instance before that of the newest record",
 	[NO_PAUSE_FOR_ANSWERS] = "the original gets no time to answer",

@@ -568,7 +568,7 @@ after_pg_upgrade_the_old_servers_record_counts(void)
 }
 
 static void
-only_the_site_of_the_last_start_and_a_promotion_rule_out_a_copy(void)
+only_the_site_of_the_last_start_rules_out_a_copy(void)
 {
 	TkRemembered mine = server();
 	TkProgress	p = record();
@@ -586,9 +586,17 @@ only_the_site_of_the_last_start_and_a_promotion_rule_out_a_copy(void)
 
 	/* Another timeline means a promotion, but not after pg_upgrade. */
 	p.timeline = 4;
-	CHECK(!tk_may_be_copy(&p, &mine));
-	mine.upgraded_from = mine.system_identifier++;
+	CHECK(tk_follows_promotion(&p, &mine));
 	CHECK(tk_may_be_copy(&p, &mine));
+
+	/* A former primary that is promoted has its old site.  Only a start after the promotion has a new branch. */
+	mine.site = 7;
+	CHECK(!tk_may_be_copy(&p, &mine));
+	p.instance = mine.instances[1];
+	CHECK(tk_may_be_copy(&p, &mine));
+	mine.upgraded_from = mine.system_identifier++;
+	CHECK(!tk_follows_promotion(&p, &mine));
+	CHECK(!tk_may_be_copy(&p, &mine));
 }
 
 int
@@ -611,7 +619,7 @@ main(void)
 	the_first_row_that_holds_decides();
 	a_reason_fits_any_buffer();
 	after_pg_upgrade_the_old_servers_record_counts();
-	only_the_site_of_the_last_start_and_a_promotion_rule_out_a_copy();
+	only_the_site_of_the_last_start_rules_out_a_copy();
 	only_the_rows_own_open_transaction_is_redriven();
 	what_is_being_decided_is_waited_for();
 	what_has_ended_is_left_alone();

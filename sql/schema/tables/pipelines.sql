@@ -51,6 +51,15 @@ AND "table" IN (SELECT oid FROM pg_catalog.pg_class) AND (pipeline_id, "table"::
 	below AS (TABLE sent UNION SELECT id, inhrelid FROM below JOIN pg_catalog.pg_inherits ON inhparent = oid)
 	TABLE above UNION TABLE below)$$);
 
+-- The progress topic with which a pipeline has started.  A restored or cloned pipeline asks there whether its original
+-- still exists.  The worker writes this table, so it is no column of kafka.pipeline, whose row a user may have locked.
+CREATE TABLE kafka.pipeline_home (
+	pipeline_id integer PRIMARY KEY,		-- a reference would lock the pipeline's row
+	progress_topic text NOT NULL
+);
+SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline_home',
+	'WHERE pipeline_id IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping)');
+
 -- What resume() must know about a restore. The columns are those of kafka.pipeline_table, whose rows arrive here first.
 CREATE TABLE kafka.unrestored (
 	pipeline_id integer,				-- NULL = the COPY into kafka.pipeline_table has succeeded

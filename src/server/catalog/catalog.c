@@ -3,7 +3,7 @@
  *	  Reads and writes the extension's tables.
  *
  * This file only reads the definitions (pipeline, pipeline_table); src/sql
- * writes them for users.  Workers write only pipeline_state, so an open
+ * writes them for users.  Workers write only their own tables, so an open
  * transaction that alters a definition never blocks a start.
  */
 #include "postgres.h"
@@ -267,9 +267,15 @@ tk_state_started(int32 pipeline_id, bool upgraded, int64 accepted_resumes, XLogR
 		"sticky_hint = NULL, sticky_since = NULL, sticky_resumes = NULL, accepted_resumes = $2 WHERE pipeline_id = $1",
 		3, {INT4OID, INT8OID, LSNOID}, NULL
 	};
+	static TkStatement note_home = {
+		"INSERT INTO kafka.pipeline_home SELECT pipeline_id, progress_topic FROM kafka.pipeline_state "
+		"WHERE pipeline_id = $1 EXCEPT TABLE kafka.pipeline_home "
+		"ON CONFLICT (pipeline_id) DO UPDATE SET progress_topic = excluded.progress_topic", 1, {INT4OID}, NULL
+	};
 	Datum		values[3] = {Int32GetDatum(pipeline_id), Int64GetDatum(accepted_resumes), LSNGetDatum(position)};
 
 	tk_execute(&statement, values, NULL, false);
+	tk_execute(&note_home, values, NULL, false);
 	if (upgraded)
 		tk_execute(&settle_in, values, NULL, false);
 }

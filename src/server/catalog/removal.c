@@ -55,7 +55,8 @@ tk_delete_state_rows(int32 pipeline_id)
 {
 	static const char *const tables[] = {
 		"takeover", "copy_request", "snapshot_end", "masked_topic", "former_field", "vacated_name", "warning",
-		"kept_keys", "written_schema", "written_tag", "column_event", "verification", "checkpoint", "pipeline_state"
+		"kept_keys", "written_schema", "written_tag", "column_event", "verification", "checkpoint", "pipeline_home",
+		"pipeline_state"
 	};
 
 	(void) tk_require_own_table("checkpoint");

@@ -19,6 +19,8 @@
  * that, so the launcher declares a process ended.  Before that neither pause()
  * nor drop_pipeline() returns, and the pipeline's next worker doesn't start.
  *
+ * While a pipeline has no worker, the launcher gives it a sentry (sentries.c).
+ *
  * On a standby all of this happens too, so that each pipeline has a process that
  * keeps its slot (worker/keeper.c).  There the definitions change by replay, and
  * nobody tells the launcher, so it sends its scouts again and again.
@@ -70,6 +72,7 @@
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
 #include "server/runtime/registry.h"
+#include "server/runtime/sentries.h"
 #include "server/runtime/shared_topics.h"
 #include "server/runtime/slot.h"
 #include "server/runtime/subscriptions.h"
@@ -129,6 +132,7 @@ static bool scout_told_to_end = false;
 static bool no_worker_logged = false;
 static int64 wal_look_us = 0;
 static bool on_standby = false;
+static bool sentry_yields = false;	/* a sentry was told to free the slot that the last process has lacked */
 
 void
 tk_launcher_init(void)
@@ -155,6 +159,9 @@ start_process(const char *name, const char *type, const char *function, Datum ar
 
 	memcpy(worker.bgw_extra, extra, 2 * sizeof(int32));
 	started = RegisterDynamicBackgroundWorker(&worker, handle);
+	sentry_yields = !started && tk_free_sentry_slot();
+	if (sentry_yields)
+		return false;
 
 	if (!started && !no_worker_logged)
 		ereport(WARNING,
@@ -484,7 +491,7 @@ is_reaped(BackgroundWorkerHandle *handle, pid_t pid, const char *name)
 	return type == NULL || strcmp(type, name) != 0;
 }
 
-/* Tells whether a scout or an exiting worker frees a background worker slot in a moment.  The caller holds the lock. */
+/* Tells whether one of our processes frees a background worker slot in a moment.  The caller holds the lock. */
 static bool
 expects_free_slot(void)
 {
@@ -493,7 +500,7 @@ expects_free_slot(void)
 		if (tk_shared->entries[i].exiting_pid != 0)
 			return true;
 	}
-	return scout != NULL;
+	return scout != NULL || sentry_yields;
 }
 
 /*
@@ -561,7 +568,7 @@ tend_pipeline(int index, int64 now, BackgroundWorkerHandle **handle)
 		{
 			if (entry->failures > 0 && entry->retry_us == 0)
 				entry->retry_us = now + backoff_ms(entry->failures) * 1000;
-			if (now >= entry->retry_us)
+			if (now >= entry->retry_us && !tk_recall_sentry(index))
 			{
 				start = true;
 				entry->no_worker = false;
@@ -569,7 +576,7 @@ tend_pipeline(int index, int64 now, BackgroundWorkerHandle **handle)
 				entry->retry_us = 0;
 			}
 			else if (delay != 0)
-				delay = tk_ms_until(entry->retry_us);
+				delay = now >= entry->retry_us ? EXIT_LOOK_MS : tk_ms_until(entry->retry_us);
 		}
 	}
 	extra[0] = (int32) entry->database;
@@ -805,6 +812,7 @@ tk_launcher_main(Datum arg)
 
 	MemoryContextSwitchTo(TopMemoryContext);
 	handles = palloc0(sizeof(BackgroundWorkerHandle *) * tk_shared->nentries);
+	tk_sentries_init();
 	await_role();
 	scout_all_databases();
 
@@ -821,6 +829,9 @@ tk_launcher_main(Datum arg)
 			if (tk_mode != TK_MODE_SEND && !on_standby)
 				switch_off(&tk_shared->entries[i]);
 			delay = tend_pipeline(i, now, &handles[i]);
+			if (delay >= 0 && (timeout < 0 || delay < timeout))
+				timeout = delay;
+			delay = tk_tend_sentry(i, tk_mode == TK_MODE_SEND && !on_standby, now);
 			if (delay >= 0 && (timeout < 0 || delay < timeout))
 				timeout = delay;
 		}

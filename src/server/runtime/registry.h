@@ -179,6 +179,9 @@ typedef struct TkPipelineEntry
 	/* For the launcher: how often the retained WAL has doubled since the first warning, plus 1; 0 = no warning */
 	int			wal_warned;
 
+	/* When the launcher may start a sentry; see sentries.c */
+	int64		sentry_due_us;
+
 	/* What the worker reports */
 	TkPipelineStateKind state;
 	TimestampTz since;

@@ -33,6 +33,7 @@
 #include "server/pg_compat.h"
 #include "server/runtime/entries.h"
 #include "server/runtime/process.h"
+#include "server/runtime/sentries.h"
 #include "server/runtime/wal_reader.h"
 #include "sql/api/functions.h"
 #include "sql/ddl/databases.h"
@@ -97,7 +98,7 @@ has_pipelines(Oid database)
 	return OidIsValid(database) && tk_copy_next_entry(database, &copy);
 }
 
-/* A repairer counts too.  A verifier doesn't, because it belongs to a user's session. */
+/* A repairer and a sentry count too.  A verifier doesn't, because it belongs to a user's session. */
 static bool
 is_worker_or_scout(pid_t pid, Oid database)
 {
@@ -107,7 +108,7 @@ is_worker_or_scout(pid_t pid, Oid database)
 
 	return type != NULL &&
 		(strncmp(type, worker, strlen(worker)) == 0 || strcmp(type, "transactional_kafka scout") == 0 ||
-		 strcmp(type, "transactional_kafka repairer") == 0);
+		 strcmp(type, "transactional_kafka repairer") == 0 || strcmp(type, TK_SENTRY_TYPE) == 0);
 }
 
 /*
