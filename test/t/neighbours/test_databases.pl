@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Clones qw(forget_original);
 use Launcher qw(freeze_launcher);
 use Test::More;
 use TransactionalKafka;
@@ -166,6 +167,7 @@ subtest 'a database with a running pipeline as a template' => sub {
 
 subtest 'two databases write to the same topic' => sub {
 	query($node, 'DROP TRIGGER announce ON t; DELETE FROM t', database => 'copy');
+	forget_original($node, 'copy');
 	like(get_messages(q(CALL kafka.resume('tdb')), 'copy'),
 		qr/WARNING:  pipeline "tdb": topic "tdb.public.t" is also written by pipeline "tdb" of database "live"/,
 		'resume() warns');

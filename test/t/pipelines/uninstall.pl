@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Clones qw(forget_original);
 use Test::More;
 use TransactionalKafka;
 
@@ -35,6 +36,7 @@ foreach my $database (qw(restored resumed))
 {
 	$node->command_ok([ 'pg_restore', '-d', $node->connstr($database), $dump ], 'pg_restore');
 	query($node, 'CREATE PUBLICATION tk_9_insert; CREATE PUBLICATION mine', database => $database);
+	forget_original($node, $database);
 	query($node, q(CALL kafka.resume('uninstall')), database => $database) if $database eq 'resumed';
 	is(query($node, $publications, database => $database), 'mine tk_1_delete tk_1_insert tk_1_truncate tk_1_update tk_9_insert',
 		"$database: publications before");

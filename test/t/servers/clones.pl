@@ -51,7 +51,7 @@ sub set_mode
 }
 
 my $progress = pipeline_field($production, 'cloned', 'progress_topic');
-my $answered = 'this server is a copy of "' . quotemeta(lc $here) . '", which is running it';
+my $answered = 'this server is a copy of "' . quotemeta(lc $here) . '", which still has it';
 
 subtest 'a clone of an idle original stops, and the original writes no WAL for that' => sub {
 	my $next_xid = 'SELECT pg_snapshot_xmax(pg_current_snapshot())';
@@ -186,8 +186,8 @@ subtest 'a standby that is not among the hosts says so, and goes on when it is a
 	query($standby, 'INSERT INTO cloned VALUES (' . ++$rows . ')');
 	query($standby, 'SELECT kafka.alter_pipeline(\'cloned\', ' . quote('{"hosts": "' . hostname() . '"}') . ')');
 	is_sent('cloned', [ 1 .. $rows ]);
-	is(count_probing_starts($standby), 0, 'the promoted standby has not waited');
-	is(count_probing_starts($production), 1, 'and neither have the later restarts of the original');
+	is(count_probing_starts($standby), 1, 'the promoted standby has asked once');
+	is(count_probing_starts($production), 1, 'the later restarts of the original have not');
 };
 
 subtest 'a clone replaces the original as the hint says' => sub {
@@ -202,7 +202,7 @@ subtest 'a clone replaces the original as the hint says' => sub {
 	query($clone, 'INSERT INTO moved VALUES (2)');
 	is_stopped($clone, 'moved', 'fenced', 'this server is a copy of');
 	$original->stop;
-	my ($call) = pipeline_field($clone, 'moved', 'hint') =~ /stop that one and (CALL .*)\.$/;
+	my ($call) = pipeline_field($clone, 'moved', 'hint') =~ /and then (CALL \S+) here\.$/;
 	is(($clone->psql('postgres', $call))[2], '', "$call gives no warning");
 	is_sent('moved', [ 1, 2 ]);
 };
