@@ -5,9 +5,9 @@
  * A disk snapshot can look like the original after a crash, a standby that is promoted for a test looks like a
  * failover, and a dump that is restored for a test looks like a real restore.  The difference is that the original
  * still runs.  So a start that may be a copy asks for the instance of the newest progress record, before it touches a
- * transactional id.  A thread of each worker answers.  That needs neither the WAL nor the main loop, so an idle original
- * answers as well as one that is amid a large transaction.  While a pipeline has no worker, as during a pause, its
- * sentry answers (worker/sentry.c).
+ * transactional id.  A thread of each worker answers.  That needs neither the WAL nor the main loop, so an idle
+ * original answers as well as one that is amid a large transaction.  While a pipeline has no worker, as during a pause,
+ * its sentry answers (worker/sentry.c).
  *
  * Silence proves nothing, because the original may be down or cut off.  But a failover, a restore and a new container
  * on the same volume must go on by themselves, and they get the same silence.  Exactly once doesn't rest on probes: the
@@ -99,8 +99,9 @@ send_probe(uint64_t instance)
 	return answerer;
 }
 
-const char *
-tk_find_instance(const char *topic, uint64_t instance)
+/* Probes for some seconds.  Returns the server that has answered for the instance, or NULL. */
+static const char *
+find_instance(const char *topic, uint64_t instance)
 {
 	static char server[TK_REASON_MAX];
 	const char *answerer;
@@ -137,6 +138,15 @@ stop_as_copy(const char *original, const char *lost)
 				   "this server is a copy of \"%s\", which still has it", original);
 }
 
+void
+tk_rule_out_instance(uint64_t instance)
+{
+	const char *answerer = find_instance(tk_pipeline->progress_topic, instance);
+
+	if (answerer != NULL)
+		stop_as_copy(answerer, NULL);
+}
+
 /*
  * Until give_up an answer only makes it ask again.  The original may have restarted during the probes, so silence
  * counts only for the instance of the newest record.
@@ -152,7 +162,7 @@ await_silence(const char *topic, TkProgress *progress, TkReadProgress read, int6
 	do
 	{
 		instance = progress->instance;
-		answerer = tk_find_instance(topic, instance);
+		answerer = find_instance(topic, instance);
 		if (answerer != NULL && tk_now_us() >= give_up)
 			stop_as_copy(answerer, lost);
 		if (answerer != NULL)

@@ -23,8 +23,8 @@ extern const TkProgress *tk_rule_out_original(TkProgress *progress, TkReadProgre
 /* The same before the first start of a restored pipeline, on the progress topic of the dumped one */
 extern void tk_rule_out_dumped_original(void);
 
-/* Probes for some seconds.  Returns the server that has answered for the instance, or NULL. */
-extern const char *tk_find_instance(const char *topic, uint64_t instance);
+/* Probes for some seconds, and reads no progress record.  If the instance answers, the pipeline stops as fenced. */
+extern void tk_rule_out_instance(uint64_t instance);
 
 /* From now on this process answers the probes for these instances; 0 stands for none. */
 extern void tk_answer_probes(const uint64_t instances[2]);

@@ -263,9 +263,11 @@ GAP(POSITION_UNKNOWN, "position_unknown", "Find out what Kafka holds, and " ACCE
 	ACCEPT_STEPS("Find out what Kafka holds. Then"))
 GAP(TAKEN_OVER, "taken_over", "Unless this server is a clone, stop the other server, and then " ACCEPT " to go on "
 	"here.", RIVAL_STEP, ACCEPT_STEPS("Only if the other one is down for good, and has not adopted the slot,"))
-CAUSE(CLONE, "clone", "On a copy, " DROP ". If this server is to replace the other one, stop that one and " RESUME
-	  ".", RIVAL_STEP, RESUME_STEP("Only if the other one is down for good, and has not adopted the slot"))
-CAUSE(CLONE_WITHOUT_SLOT, "clone_without_slot", "On a copy, " DROP ".", RIVAL_STEP)
+CAUSE(CLONE, "clone", "On a copy, " DROP ". If this server is to replace the other one, stop that one or " DROP
+	  " there, and then " RESUME " here.", RIVAL_STEP,
+	  RESUME_STEP("Only if the other one is down for good, and has not adopted the slot"))
+CAUSE(CLONE_WITHOUT_SLOT, "clone_without_slot", "On a copy, " DROP ". If this server is to replace the other one, stop "
+	  "that one. Then " RESUME " says what is lost.", RIVAL_STEP)
 CAUSE(NEEDS_ADOPTION, "needs_adoption", "$advice " ADOPT, ADOPT_STEP)
 
 /* A relay doesn't follow its source. */

@@ -2,12 +2,11 @@
  * sentry.c
  *	  The process that answers probes for a pipeline without a worker, such as a paused one.
  *
- * Otherwise a copy would take a paused original for a lost one (protocol/probe.c).  The sentry only reads the catalog,
- * touches no transactional id, and writes nothing but probes and answers.  server/runtime/sentries.c decides when it
- * runs.
+ * Otherwise a copy would take a paused original for a lost one (protocol/probe.c).  The sentry touches no
+ * transactional id, and sends nothing but probes and answers.  server/runtime/sentries.c decides when it runs.
  *
  * A copy of a paused pipeline is paused too, and its answers would stop the original after a reboot.  So a sentry on
- * another site than the last start probes first, and answers only if nobody else does.
+ * another site than the last start probes first, and stops the pipeline as fenced if another server answers.
  */
 #include "postgres.h"
 
@@ -20,6 +19,7 @@
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/lock.h"
+#include "tcop/tcopprot.h"
 #include "utils/memutils.h"
 
 #include "protocol/outside.h"
@@ -39,7 +39,7 @@ PGDLLEXPORT void tk_sentry_main(Datum arg);
 
 /* stopped_as: the pipeline's durable state, or STOPPED.  The states other than "failed" are usual for a copy. */
 static bool
-is_original(TkPipelineStateKind stopped_as)
+may_answer(TkPipelineStateKind stopped_as)
 {
 	const TkPipeline *p = tk_pipeline;
 
@@ -49,7 +49,8 @@ is_original(TkPipelineStateKind stopped_as)
 		return true;
 	if (stopped_as != TK_STATE_STOPPED && stopped_as != TK_STATE_FAILED)
 		return false;
-	return tk_find_instance(p->progress_topic, p->remembered.instances[1]) == NULL;
+	tk_rule_out_instance(p->remembered.instances[1]);
+	return true;
 }
 
 /* A command that drops, renames, moves or copies a database locks it, and then needs it without connections. */
@@ -90,26 +91,44 @@ handle_recall(SIGNAL_ARGS)
 	errno = save_errno;
 }
 
+/* The state is durable, so the copy doesn't answer either if it restarts while the original is down. */
+static void
+store_fenced(const char *reason, TkDiagnosis diagnosis)
+{
+	tk_transaction_begin();
+	tk_state_sticky(tk_pipeline->definition, tk_state_name(TK_STATE_FENCED), reason, diagnosis);
+	tk_transaction_commit();
+	tk_request_scout(MyDatabaseId);
+	ereport(WARNING,
+			(errmsg("pipeline \"%s\" has stopped (fenced): %s", tk_pipeline->name, tk_describe_retention()),
+			 errdetail("%s", reason),
+			 tk_errcause(tk_pipeline->name, diagnosis)));
+}
+
 /* Errors that would stop a worker, such as a missing ACL, need a change of the pipeline.  Others may pass. */
 static void
 end_after_error(void)
 {
 	const char *reason;
 	TkDiagnosis diagnosis;
+	TkPipelineStateKind sticky = tk_sticky_asked(&reason, &diagnosis);
 	ErrorData  *error;
 
+	pqsignal(SIGTERM, die);
 	MemoryContextSwitchTo(TopMemoryContext);
 	error = CopyErrorData();
 	FlushErrorState();
 	AbortOutOfAnyTransaction();
 	if (tk_stopping)
 		return;
-	if (tk_sticky_asked(&reason, &diagnosis) != TK_STATE_STOPPED)
+	if (sticky != TK_STATE_STOPPED)
 		tk_relieve_sentry(false);
+	if (sticky == TK_STATE_FENCED)
+		store_fenced(reason, diagnosis);
 	else
-		reason = error->message;
-	ereport(LOG,
-			(errmsg("pipeline \"%s\" can't answer copies of this server: %s", NameStr(tk_pipeline->entry->name), reason)));
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" can't answer copies of this server: %s", NameStr(tk_pipeline->entry->name),
+						sticky != TK_STATE_STOPPED ? reason : error->message)));
 }
 
 void
@@ -132,7 +151,7 @@ tk_sentry_main(Datum arg)
 		tk_pin_encoding();
 		answers = tk_pipeline_load_for_probes(&stopped_as);
 		pqsignal(SIGTERM, handle_recall);	/* from here on it waits for no lock */
-		answers = answers && is_original(stopped_as);
+		answers = answers && may_answer(stopped_as);
 		if (answers)
 			answer_probes();
 		if (!tk_stop_wanted())

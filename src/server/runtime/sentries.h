@@ -15,8 +15,8 @@
 extern void tk_sentries_init(void);
 
 /*
- * Starts or ends the sentry of the entry with this number.  is_allowed: this server may contact Kafka.  Returns the time
- * until the next call in ms, or -1 if none is needed.
+ * Starts or ends the sentry of the entry with this number.  is_allowed: this server may contact Kafka.  Returns the
+ * time until the next call in ms, or -1 if none is needed.
  */
 extern int64 tk_tend_sentry(int index, bool is_allowed, int64 now);
 

@@ -231,10 +231,13 @@ subtest 'a slot file that was copied from the primary without its snapshot is re
 	$primary->wait_for_catchup($standby);
 };
 
-subtest 'a standby is promoted while the primary lives: it takes the pipeline over, and the old one stops' => sub {
+subtest 'a standby is promoted while the primary lives but is silent: it takes over, and the old one stops' => sub {
 	my $hold = $standby->data_dir . '/hold_promotion';
 	my $processes = q(FROM pg_stat_activity WHERE backend_type LIKE 'transactional_kafka %');
 	my $launcher = "SELECT pid $processes AND backend_type LIKE '% launcher'";
+	my $silent = worker_pid($primary, 'kept');
+
+	freeze($silent);
 
 	# Another launcher has its first look when the promotion has removed standby.signal, and recovery hasn't ended.
 	PostgreSQL::Test::Utils::append_to_file($hold, '');
@@ -245,6 +248,7 @@ subtest 'a standby is promoted while the primary lives: it takes the pipeline ov
 	wait_until { (query($standby, "$launcher AND wait_event_type = 'Extension'") || $old) ne $old } 'another launcher';
 	unlink $hold;
 	wait_for_state($standby, 'kept', 'running');
+	kill 'CONT', $silent;
 	query($primary, 'INSERT INTO kept VALUES (1000000)');
 	is_stopped($primary, 'kept', 'diverged', 'was written on timeline \d+ .*no ancestor of this server');
 	insert($standby, 'kept');

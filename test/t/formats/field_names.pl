@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Clones qw(forget_original);
 use JSON::PP ();
 use Oracle;
 use PostgreSQL::Test::Utils qw(slurp_file);
@@ -195,6 +196,7 @@ my $restored = new_node('restored');
 $node->command_ok([ 'pg_dump', '-Fc', '-f', $dump, 'postgres' ], 'pg_dump');
 $restored->command_ok([ 'pg_restore', '--exit-on-error', '-d', 'postgres', $dump ], 'pg_restore');
 query($restored, 'DELETE FROM people WHERE id < (SELECT max(id) FROM people)');
+forget_original($restored, 'postgres');
 query($restored, "CALL kafka.resume('names_$_')") foreach @formats;
 settle($restored, "names_$_") foreach @formats;
 $values = read_values($restored, map { "names_$_.public.people" } @formats);

@@ -316,7 +316,7 @@ wait_until {
 }
 'the end of the repair';
 my $free = query($node, q(SELECT current_setting('max_worker_processes')::int - count(*) FROM pg_stat_activity
-	WHERE backend_type ~ 'transactional_kafka (?!scout)|logical replication launcher'));
+	WHERE backend_type ~ 'transactional_kafka (?!scout|sentry)|logical replication launcher'));
 my @fillers = map { "bad_fill$_" } 1 .. $free;
 create_pipeline($node, $_) foreach @fillers;
 fails($node, q(CALL kafka.create_pipeline('bad_worker', 'kafka')),

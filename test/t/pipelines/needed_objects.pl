@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Clones qw(forget_original);
 use Test::More;
 use TransactionalKafka;
 
@@ -119,6 +120,7 @@ my $uuid = pipeline_field($node, 'ddl_anew', 'uuid');
 query($node, q(CALL kafka.pause('ddl_anew')));
 query($node, 'CREATE DATABASE clone TEMPLATE postgres');
 is($node->safe_psql('clone', q(SELECT state FROM kafka.pipelines)), 'stopped', 'a clone by TEMPLATE does not start');
+forget_original($node, 'clone');
 $node->safe_psql('clone', q(CALL kafka.resume('ddl_anew')));
 is($node->safe_psql('clone', q(SELECT state FROM kafka.pipelines)), 'running', '… until somebody resumes it');
 isnt($node->safe_psql('clone', q(SELECT uuid FROM kafka.pipelines)), $uuid, '… as another pipeline');
@@ -131,6 +133,7 @@ query($node, 'CREATE DATABASE restored');
 $node->command_ok([ 'pg_restore', '-d', $node->connstr('restored'), $dump ], 'pg_restore');
 is($node->safe_psql('restored', q(SELECT pipeline || ' ' || state || ' ' || tables::text FROM kafka.pipelines)), 'ddl_anew stopped {t}',
 	'a restored definition is there and does not start');
+forget_original($node, 'restored');
 $node->safe_psql('restored', q(CALL kafka.resume('ddl_anew')));
 $node->safe_psql('restored', 'INSERT INTO t VALUES (78)');
 is($node->safe_psql('restored', q(SELECT kafka.wait_for(timeout => '300s'))), 't', '… until somebody resumes it');

@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Clones qw(move_data_directory);
 use IPC::Run ();
 use List::Util qw(uniq);
 use Scenario qw(hold_at terminate_and_set_failpoint);
@@ -70,6 +71,18 @@ sub by_recovery
 	return;
 }
 
+# Starts the pipeline on another site, where it asks for its original.
+sub by_moving
+{
+	query($node, "CALL kafka.pause('$pipeline')");
+	$node->stop;
+	move_data_directory($node);
+	$node->start;
+	eval { query($node, "CALL kafka.resume('$pipeline')") };
+	until_hit_or(sub { runs_anew() }, 'the start');
+	return;
+}
+
 # Stops the pipeline in an orderly way.
 sub by_orderly_stop
 {
@@ -131,6 +144,7 @@ my %ways = (
 	recovery => \&by_recovery,
 	stop     => \&by_orderly_stop,
 	idling   => \&by_idling,
+	moving   => \&by_moving,
 	creation => \&by_creation
 );
 
@@ -139,6 +153,7 @@ sub likely_way
 {
 	return 'creation' if $point =~ /^(after-slot-create|snapshot-)/;
 	return 'recovery' if $point =~ /recovery|progress-read|redrive|init-transactions|decide|start/;
+	return 'moving'   if $point eq 'after-probes';
 	return 'idling'   if $point =~ /-mark$/;
 	return 'stop'     if $point =~ /^(orderly-stop|position-recorded)$/;
 	return 'workload';

@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Clones qw(forget_original);
 use Test::More;
 use TransactionalKafka;
 
@@ -158,6 +159,7 @@ is($node->safe_psql('elsewhere', q(SELECT string_agg(pipeline || ' ' || owner ||
 # pg_upgrade copies the rows without this dependency, and resume() adds it
 query($node, q(DELETE FROM pg_shdepend WHERE classid = 'pg_class'::regclass AND objid = 'kafka.pipeline'::regclass AND refobjid = 'heir'::regrole),
 	database => 'elsewhere');
+forget_original($node, 'elsewhere');
 query($node, q(CALL kafka.resume('own_a')), database => 'elsewhere');
 is(query($node, q(SELECT count(*) FROM pg_shdepend WHERE objid = 'kafka.pipeline'::regclass AND refobjid = 'heir'::regrole), database => 'elsewhere'),
 	1, 'the owner of a definition that is resumed here can not be dropped');

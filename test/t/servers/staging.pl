@@ -65,11 +65,9 @@ subtest 'a dump, while production runs and while it is paused' => sub {
 
 subtest 'a disk snapshot of the paused production' => sub {
 	my $staging = copy_disk($production, 'from_disk');
-	my $told    = 'told a copy of this server .\S+:' . $staging->port;
 
 	$staging->start;
-	wait_until { logged($production, qr/$told/) } "production to answer staging's sentry";
-	wait_until { count_sentries($staging) == 0 } "the end of staging's sentry";
+	is_stopped($staging, 'staged', 'fenced', $answered);
 	query($staging, 'INSERT INTO staged VALUES (1000000)');
 	resume_stops($staging, 'staged', 'fenced', $answered);
 

@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use Clones qw(forget_original);
 use IPC::Run ();
 use Manual qw(read_section);
 use PostgreSQL::Test::Utils;
@@ -81,6 +82,7 @@ waits_for_resume('trial');
 query($node, 'CREATE DATABASE clone TEMPLATE trial');
 waits_for_resume('clone');
 
+forget_original($node, 'trial');
 query($node, q(CALL kafka.resume('dumps_own'); INSERT INTO users VALUES (1, 'hidden')), database => 'trial');
 is_deeply([ values_of('after', consume_until('dumps_own.public.users', 1)) ], [ { id => 1 } ],
 	'the restored pipeline works, with its masks');
@@ -129,6 +131,7 @@ fails_with(
 	q(CALL kafka.resume('dumps_own')),
 	qr/options of table public.\w+ in pipeline "dumps_own" were not restored.*HINT: .*kafka.set_table/s,
 	'resume() refuses to send without them', 'partial');
+forget_original($node, 'partial');
 query($node, <<'SQL', database => 'partial');
 SELECT kafka.set_table(pipeline, "table", '{"mask": {"email": "omit"}}')
 FROM kafka.pipeline_tables WHERE pipeline = 'dumps_own';

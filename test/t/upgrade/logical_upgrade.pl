@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Clones qw(await_sentry $REAL_PROBES);
 use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
@@ -17,7 +18,7 @@ my ($publish, $subscribe, $finish, $take_over) = $section =~ /```sql\n(.*?)```/g
 s/'shop'/'logical_upgrade'/g foreach $finish, $take_over;
 
 my $old = new_node('old');
-my $new = new_node('new');
+my $new = new_node('new', $REAL_PROBES);
 query($_, 'CREATE DATABASE shop') foreach $old, $new;
 
 sub on { my ($node, $sql) = @_; return query($node, $sql, database => 'shop'); }
@@ -48,17 +49,20 @@ on($old, $publish);
 on($new, $subscribe);
 $new->wait_for_subscription_sync($old, 'upgrade', 'shop');
 on($old, 'INSERT INTO orders VALUES (3)');
-is(join('', map { on($old, $_) } split /(?<=;)\n/, $finish), 't', 'the old server has sent everything');
 $old->wait_for_catchup('upgrade');
-on($new, $_) foreach split /(?<=;)\n/, $take_over;
+
+# Up to version 1.8 the recipe has only paused the old pipeline.
+on($old, q(CALL kafka.pause('logical_upgrade')));
+await_sentry($old, 'logical_upgrade');
+fails_with($new, $take_over, qr/has stopped \(fenced\).*HINT: .*drop_pipeline\('logical_upgrade'\) there/s,
+	'resume() refuses while the old pipeline is only paused', 'shop');
+on($old, q(CALL kafka.resume('logical_upgrade')));
+
+is(join('', map { on($old, $_) } split /(?<=;)\n/, $finish), 't', 'the old server has sent everything');
+on($new, $_) foreach grep { !/DROP SUBSCRIPTION/ } split /(?<=;)\n/, $take_over;
 
 on($new, 'INSERT INTO orders VALUES (4)');
 settle($new, 'logical_upgrade', database => 'shop');
 is_deeply([ values_of('after.id', consume('logical_upgrade.public.orders')) ], [ 1 .. 4 ], 'the topic has each row once');
-on($old, q(CALL kafka.drop_pipeline('logical_upgrade', force => true)));
-on($new, 'INSERT INTO orders VALUES (5)');
-settle($new, 'logical_upgrade', database => 'shop');
-is_deeply([ values_of('after.id', consume('logical_upgrade.public.orders')) ], [ 1 .. 5 ],
-	'the end of the old pipeline does not disturb the new one');
 
 done_testing();

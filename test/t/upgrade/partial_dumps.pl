@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use Clones qw(forget_original);
 use IPC::Run ();
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -67,6 +68,7 @@ create_pipeline($node, 'partial_chosen', publication => 'chosen', database => 's
 create_pipeline($node, 'partial_own', tables => [ 'users', '"Audit log"' ], database => 'shop',
 	options => { tables => \%masks });
 query($node, q(CALL kafka.pause('partial_chosen'); CALL kafka.pause('partial_own')), database => 'shop');
+forget_original($node, 'shop');
 my $others = join "\n", grep { !/Audit/ } split /\n/, query($node, $options, database => 'shop');
 
 is(copy_shop('smaller', '-T', '"Audit log"'), '', 'a dump that excludes a table can be restored');

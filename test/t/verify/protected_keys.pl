@@ -3,6 +3,7 @@ use strict;
 use warnings;
 
 use AutoRepair;
+use Clones qw(forget_original);
 use Hints qw(follow_hint);
 use IPC::Run ();
 use Test::More;
@@ -104,6 +105,7 @@ subtest 'a restored dump has the topic of its original' => sub {
 	query($eu, q(CALL kafka.pause('dumped')));
 	query($us, 'CREATE DATABASE staging');
 	$us->safe_psql('staging', $dump);
+	forget_original($us, 'staging');
 
 	my %in = (database => 'staging');
 	$us->psql('staging', q(SET client_min_messages = warning; CALL kafka.resume('dumped')), stderr => \my $told);

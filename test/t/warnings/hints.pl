@@ -7,6 +7,7 @@
 use strict;
 use warnings;
 
+use Clones qw(forget_original);
 use File::Basename qw(dirname);
 use HintCases qw(list_cases);
 use Hints qw(follow_hint follow_state_hint follow_warning_hint);
@@ -358,6 +359,7 @@ sub try_clone
 	run("CALL kafka.resume('$pipeline')");
 	settle($node, $pipeline, %original);
 	%in = (database => "${pipeline}_clone");
+	forget_original($node, $in{database});
 	change_rows();
 	follow_state_hint($node, $pipeline, 'stopped', [$resume], %in);
 
