@@ -103,7 +103,7 @@ subtest 'a sentry is in nobody\'s way, and a template counts as an original' => 
 	create_pipeline($node, "staged_$_", options => { auto_repair => 'off' }) foreach 1 .. 3;
 	is(query($node, q(SELECT count(*) FROM kafka.pipelines WHERE state = 'running')), 3, 'it yields its worker slot');
 	$node->stop;
-};
+} if is_check_all();
 
 subtest 'a standby is promoted for a test' => sub {
 	# Otherwise production would wait for the standby that it has lost.
@@ -142,6 +142,6 @@ subtest 'a dump replaces production as the hint says' => sub {
 	goes_on($successor);
 	is(query($successor, 'SELECT progress_topic FROM kafka.pipeline_home'),
 		pipeline_field($successor, 'staged', 'progress_topic'), 'its own dumps name its own progress topic');
-};
+} if is_check_all();
 
 done_testing();
