@@ -51,6 +51,8 @@ SELECT DISTINCT ON (p.name, w."table", kind) p.name AS pipeline, w."table"::bigi
     CASE WHEN p.enabled AND (tried_with IS NULL OR retry_at IS NOT NULL) THEN coalesce(p.options ->> 'auto_repair', %s)
         ELSE 'off' END AS auto_repair,
     EXISTS (SELECT FROM pg_foreign_table WHERE ftrelid = member) AS is_foreign,
+    EXISTS (SELECT FROM kafka.copy_request r
+        WHERE (r.pipeline_id, r."table", r.kind) = (w.pipeline_id, member, 'topic')) AS lacks_topic,
     w.traits & 10 IS NOT DISTINCT FROM 2 AS lacks_column -- TK_TRAIT_OF_COLUMN without TK_TRAIT_QUOTES_RULE
 FROM kafka.warning w JOIN kafka.pipeline p USING (pipeline_id)
     LEFT JOIN kafka.pipeline_table t ON (t.pipeline_id, t."table"::oid) = (w.pipeline_id, w."table")

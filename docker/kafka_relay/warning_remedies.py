@@ -34,6 +34,7 @@ class Warned:
     copy: Copy = field(default_factory=Copy)
     auto_repair: str = "off"  # the pipeline's option, unless it is paused or has given up on this warning
     is_foreign: bool = False  # the member that has caused the warning
+    lacks_topic: bool = False  # the table is new, and waits for a topic that Kafka refuses
     lacks_column: bool = False  # the table is sent without a column that the relay doesn't get
     hidden_key: dict[str, str] = field(default_factory=dict)  # each such column, with the option that hides it
 
@@ -206,6 +207,9 @@ def mend_unsent(w: Warned) -> list[Step]:
         return allow_key(w)
     if w.copy.type_statements or w.copy.state == "not_copied":
         return mend_copy(w.copy)
+    if w.lacks_topic:
+        return [Step("Create the topic, or remove the cause of the refusal. The pipeline then sends the table's rows "
+                     "by itself."), w.set_table("Or choose another topic", "topic", "<topic>")]
     if w.copy.inserts_only and not w.is_sent:
         return [Step(w.hint), Step('"set_replica_identity: true" below "source" does that for all such tables.')]
     if w.lacks_column:

@@ -201,6 +201,13 @@ replace_oversized(const TkDelivery *original, const TkRecord *record, bool of_ol
 	const char *advice;
 
 	letter.limit_name = find_exceeded_limit(&delivery, record, &letter);
+
+	/* The limit may have been raised since the last poll, and kafka.produce() goes by the new one at once. */
+	if (letter.limit_name != NULL && !tk_wants_dead_letters())
+	{
+		tk_look_for_higher_limit(delivery.route);
+		letter.limit_name = find_exceeded_limit(&delivery, record, &letter);
+	}
 	if (letter.limit_name == NULL)
 		return false;
 	if (of_old_key)

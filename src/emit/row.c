@@ -21,6 +21,7 @@
 #include "emit/skips.h"
 #include "emit/suspect.h"
 #include "emit/transaction.h"
+#include "emit/waiting.h"
 #include "emit/warn.h"
 #include "protocol/pipeline.h"
 #include "records/envelope/encode_delete.h"
@@ -458,6 +459,21 @@ leave_out_change(const TkChange *change)
 							   "so its rows stay in its topic", tk_qualified_name(change->relation->relid)), NULL);
 }
 
+/* Returns true if the table is new and can wait for its topic.  Its snapshot then takes the place of this change. */
+static pg_noinline bool
+leave_to_snapshot(const TkRowChange *row, const char *reason)
+{
+	const TkRelation *relation = row->change.relation;
+	bool		has_key = relation->nkeys > 0 || row->change.operation == TK_TRUNCATE ||
+	tk_precedes_wait(relation->relid, row->id.commit_lsn);
+
+	if (!has_key || !tk_let_table_wait(relation->relid, reason))
+		return false;
+	if (row->change.operation != TK_TRUNCATE)
+		tk_leave_to_later_snapshot(relation->relid, row->leaf);
+	return true;
+}
+
 void
 tk_emit_row(const TkRowChange *row)
 {
@@ -506,7 +522,8 @@ tk_emit_row(const TkRowChange *row)
 	}
 	if (unlikely(trouble.reason != NULL))
 	{
-		if (tk_is_table_skipped(relation->relid, row->id.commit_lsn))
+		if ((trouble.is_refused && leave_to_snapshot(row, trouble.reason)) ||
+			tk_is_table_skipped(relation->relid, row->id.commit_lsn))
 			return;
 		if (!tk_wants_dead_letters())
 			tk_stop_at_table(&row->id, relation->relid, relation->schema, relation->table, &trouble);

@@ -32,7 +32,9 @@
 #include "emit/topic_creation.h"
 #include "emit/topic_settings.h"
 #include "emit/topics.h"
+#include "emit/waiting.h"
 #include "emit/warn.h"
+#include "emit/written_tables.h"
 #include "kafka/wire/kafka_survey.h"
 #include "protocol/control.h"
 #include "protocol/patience.h"
@@ -800,7 +802,8 @@ tk_order_table_topics(const List *relids)
 
 		if (tk_planned_history(plan) > 0)
 			note_plan(route_entry(plan->survey.topic), plan);
-		tk_note_own_topic(tk_pipeline->entry, tk_pipeline->conf, plan->survey.topic);
+		if (tk_is_plan_accepted(plan) || plan->survey.exists)
+			tk_note_own_topic(tk_pipeline->entry, tk_pipeline->conf, plan->survey.topic);
 	}
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(planning);
@@ -954,7 +957,7 @@ try_to_claim(Oid relid, const char *schema, const char *table, TkTableTrouble *t
 	TkTopicRoute *route;
 	Oid			rival;
 
-	trouble->is_of_topic = false;
+	trouble->is_of_topic = trouble->is_refused = false;
 	trouble->reason = tk_table_topic(relid, schema, table, &name);
 	if (trouble->reason != NULL)
 		return NULL;
@@ -1008,18 +1011,29 @@ ensure_table_route(const TkChangeId *id, TkTopicRoute *route, TkTableTrouble *tr
 	{
 		.cause = route->cause
 	};
-	trouble->is_of_topic = route->problem != NULL;
+	trouble->is_of_topic = trouble->is_refused = route->problem != NULL;
 	return route->problem == NULL;
 }
 
 TkTopicRoute *
 tk_table_route(const TkChangeId *id, Oid relid, const char *schema, const char *table, TkTableTrouble *trouble)
 {
-	TkTopicRoute *route = claim(relid, schema, table, trouble);
+	TkTableTrouble wait = {tk_find_wait_reason(relid), TK_BECAUSE(TOPIC_UNUSABLE), true, true};
+	TkTopicRoute *route;
 
+	/* Only a start ends a wait, because the snapshot must have exactly the rows that were left out. */
+	if (wait.reason != NULL)
+	{
+		*trouble = wait;
+		return NULL;
+	}
+	route = claim(relid, schema, table, trouble);
 	if (HistoricSnapshotActive())
 		tk_note_named_table(relid, given_topic(relid) != NULL);
-	return route != NULL && ensure_table_route(id, route, trouble) ? route : NULL;
+	if (route == NULL || !ensure_table_route(id, route, trouble))
+		return NULL;
+	tk_note_written_table(relid);
+	return route;
 }
 
 /* Returns why the outbox must not write to the topic, as kafka.produce() must not; NULL: it may. */
@@ -1164,7 +1178,8 @@ ensure_routes(const List *tables, const List *theirs)
 
 		if (rpc != NULL && i == next_batch)
 			next_batch = ensure_route_batch(rpc, theirs, i);
-		if (route != NULL && !ensure_table_route(NULL, route, &trouble))
+		if (route != NULL && !ensure_table_route(NULL, route, &trouble) &&
+			!tk_let_table_wait_from_start(((const TkTableName *) list_nth(tables, i))->relid, trouble.reason))
 			judge_trouble(list_nth(tables, i), &trouble);
 	}
 	if (rpc != NULL)
@@ -1204,6 +1219,7 @@ tk_ensure_table_topics(void)
 
 	ensure_routes(tables, theirs);
 	ask_all_limits();
+	tk_note_first_tables(tables);
 	list_free(theirs);
 	list_free_deep(tables);
 }

@@ -152,6 +152,21 @@ tk_prepare_snapshots(TkSnapshotState state, XLogRecPtr position)
 	}
 }
 
+void
+tk_prepare_requested(const List *relids, XLogRecPtr position)
+{
+	Committed	committed = {position, NULL};
+	const ListCell *lc;
+
+	foreach(lc, relids)
+	{
+		TkSnapshot *snapshot = tk_load_snapshot(tk_pipeline->definition, lfirst_oid(lc));
+
+		if (snapshot->state == TK_SNAPSHOT_REQUESTED)
+			prepare_snapshot(snapshot, &committed);
+	}
+}
+
 int64
 tk_find_snapshot_number(void)
 {

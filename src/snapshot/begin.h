@@ -16,6 +16,9 @@
 /* Gives all snapshots in this state their sets, for a stream that sends what commits from this position on. */
 extern void tk_prepare_snapshots(TkSnapshotState state, XLogRecPtr position);
 
+/* The same for the snapshots of these tables that are REQUESTED. */
+extern void tk_prepare_requested(const List *relids, XLogRecPtr position);
+
 /* Returns a number that is after those of all other snapshots. */
 extern int64 tk_find_snapshot_number(void);
 

@@ -30,6 +30,7 @@
 #include "decode/compression.h"
 #include "decode/copies.h"
 #include "decode/wal_source.h"
+#include "emit/waiting.h"
 #include "protocol/append.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
@@ -136,7 +137,7 @@ next_block(const TkCopiedTable *table)
 
 /* The next table's turn; the position is in Kafka with the checkpoint that is open, or comes next. */
 static void
-leave_table(TkCopiedTable *table, XLogRecPtr horizon, bool gone)
+pass_table(TkCopiedTable *table, XLogRecPtr horizon)
 {
 	TkCopied	copied = {table->number + 1, 0};
 
@@ -144,6 +145,12 @@ leave_table(TkCopiedTable *table, XLogRecPtr horizon, bool gone)
 	tk_append_copied(&copied, horizon);
 	table->horizon = horizon;
 	tk_snapshot_finished(table);
+}
+
+static void
+leave_table(TkCopiedTable *table, XLogRecPtr horizon, bool gone)
+{
+	pass_table(table, horizon);
 	if (gone)
 		ereport(LOG,
 				(errmsg("pipeline \"%s\" has no table %s to copy any more", NameStr(tk_pipeline->entry->name),
@@ -289,6 +296,11 @@ tk_scan_tables(long *timeout)
 	table = tk_copies_current();
 	if (table == NULL || table->repeat)
 		return false;
+	if (tk_has_later_snapshot(table->relid))
+	{
+		pass_table(table, tk_wal_end());
+		return true;
+	}
 	if (table->is_supplied)
 		return follow_supply(table, timeout);
 

@@ -11,6 +11,7 @@
 
 #include "decode/announced.h"
 #include "decode/wal_source.h"
+#include "emit/waiting.h"
 #include "protocol/closing.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
@@ -24,11 +25,13 @@
 #include "server/runtime/table_changes.h"
 #include "server/table/leaves.h"
 #include "server/table/relatives.h"
+#include "server/table/sending.h"
 #include "snapshot/begin.h"
 #include "snapshot/event_log.h"
 #include "snapshot/membership.h"
 #include "snapshot/scheduler.h"
 #include "snapshot/xids.h"
+#include "sql/warnings/review.h"
 
 /* A definition that a session has locked is tried again after so long. */
 #define DEFINITION_MS 100
@@ -158,7 +161,8 @@ load_tables(void)
 		else if (snapshot->bounds.last_row != 0)
 			awaited = lappend_oid(awaited, snapshot->table);
 	}
-	pg_atomic_write_u32(&tk_pipeline->entry->owes_rows, snapshots != NIL || awaited != NIL);
+	pg_atomic_write_u32(&tk_pipeline->entry->owes_rows, snapshots != NIL || awaited != NIL ||
+						tk_published_leaves_among(d, tk_list_leaves_without_topic(d)) != NIL);
 	tk_copies_set(tables);
 	foreach(lc, awaited)
 		tk_copies_await(lfirst_oid(lc));
@@ -270,6 +274,56 @@ can_list_commits(void)
 	return GetXLogInsertRecPtr() - MyReplicationSlot->data.restart_lsn <= LISTED_WAL_MAX;
 }
 
+/* Returns the set of sent leaves whose rows were left out for want of a topic, and whose tables don't wait any more. */
+static List *
+list_ended_waits(void)
+{
+	const TkDefinition *d = tk_pipeline->definition;
+	List	   *ended = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_published_leaves_among(d, tk_list_leaves_without_topic(d)))
+	{
+		if (tk_find_wait_reason(tk_find_sending(d, lfirst_oid(lc)).root) == NULL)
+			ended = lappend_oid(ended, lfirst_oid(lc));
+	}
+	return ended;
+}
+
+/*
+ * Asks for the snapshots of these leaves.  With the position at which the stream begins, a snapshot has only the rows
+ * that the stream doesn't send.  With Invalid it may repeat some.
+ */
+static void
+end_waits(const List *leaves, XLogRecPtr start)
+{
+	const ListCell *lc;
+
+	if (leaves == NIL)
+		return;
+	foreach(lc, leaves)
+		tk_end_topic_request(tk_pipeline->definition, lfirst_oid(lc),
+							 XLogRecPtrIsInvalid(start) ? TK_REPEAT_WRITERS : TK_REPEAT_NONE);
+	if (!XLogRecPtrIsInvalid(start))
+		tk_prepare_requested(leaves, start);
+	tk_hold_back_at_gate(leaves);
+	tk_doubt_later_snapshots();
+	tk_review_tables(tk_pipeline->definition, leaves);
+	TK_FAILPOINT(TOPIC_FOUND);
+}
+
+/* A running worker leaves these requests alone, because it can't tell a dropped table from one that isn't visible yet. */
+static void
+forget_waits_of_left_tables(void)
+{
+	const TkDefinition *d = tk_pipeline->definition;
+	List	   *leaves = tk_list_leaves_without_topic(d);
+	ListCell   *lc;
+
+	foreach(lc, tk_oids_not_in_set(leaves, tk_published_leaves_among(d, leaves)))
+		tk_withdraw_topic_request(d, lfirst_oid(lc));
+}
+
 void
 tk_snapshot_load(XLogRecPtr start)
 {
@@ -290,6 +344,8 @@ tk_snapshot_load(XLogRecPtr start)
 		/* From here on the records of a table that has moved are those of its new options. */
 		if (can_list_commits())
 			tk_prepare_snapshots(TK_SNAPSHOT_MOVED, start);
+		end_waits(list_ended_waits(), can_list_commits() ? start : InvalidXLogRecPtr);
+		forget_waits_of_left_tables();
 		tk_begin_prepared_snapshots();
 	}
 	else
@@ -536,11 +592,12 @@ tk_snapshot_note_repeated(void)
 static bool
 take_requests(void)
 {
-	if (!tk_has_requests(tk_pipeline->definition))
+	if (!tk_has_requests(tk_pipeline->definition) && list_ended_waits() == NIL)
 		return false;
 	if (lock_definition())
 	{
 		tk_hold_back_at_gate(tk_carry_out_requests(tk_pipeline->definition, InvalidOid));
+		end_waits(list_ended_waits(), InvalidXLogRecPtr);
 		load_tables();
 	}
 	return true;

@@ -28,6 +28,7 @@
 #include "emit/topics.h"
 #include "protocol/pipeline.h"
 #include "server/catalog/kept_keys.h"
+#include "server/catalog/snapshot_request.h"
 #include "server/failpoint.h"
 #include "server/oids.h"
 #include "server/relayed/relay_copies.h"
@@ -114,7 +115,7 @@ add_to_signature(uint64 signature, const char *text)
 	return hash_bytes_extended((const unsigned char *) text, (int) strlen(text) + 1, signature);
 }
 
-/* Returns why the member's rows can't be trusted, or NULL.  Rows that we can't see would make their keys look stale. */
+/* Returns why the member's rows can't be compared, or NULL.  Rows that we can't see would make their keys look stale. */
 static const char *
 find_hidden_rows(Relation member)
 {
@@ -125,6 +126,8 @@ find_hidden_rows(Relation member)
 		return psprintf("the WAL lacks the rows of %s", tk_qualified_name(RelationGetRelid(member)));
 	if (tk_has_doubted_copy(list_make1_oid(RelationGetRelid(member))))
 		return psprintf("the relay's copy %s may differ from the source", tk_qualified_name(RelationGetRelid(member)));
+	if (tk_find_topic_refusal(tk_pipeline->definition, RelationGetRelid(member)) != NULL)
+		return "the table is not sent, because it waits for a topic that Kafka refuses";
 	return NULL;
 }
 

@@ -33,7 +33,9 @@
 #include "emit/topics.h"
 #include "emit/transaction.h"
 #include "emit/used_schemas.h"
+#include "emit/waiting.h"
 #include "emit/warn.h"
+#include "emit/written_tables.h"
 #include "protocol/committable.h"
 #include "protocol/outside.h"
 #include "server/catalog/catalog.h"
@@ -50,6 +52,7 @@
 #include "sql/ddl/eventless.h"
 #include "sql/produce/produce.h"
 #include "sql/warnings/upgrade_gap.h"
+#include "worker/awaited_topics.h"
 #include "worker/churn.h"
 #include "worker/connector_slot.h"
 #include "worker/earlier_schemas.h"
@@ -316,6 +319,8 @@ tk_slot_may_keep(void)
 static void
 store_notes(void)
 {
+	tk_store_written_tables();
+	tk_store_waiting_tables();
 	tk_store_claimed_tags();
 	tk_store_used_schemas();
 	tk_store_noted_warnings();
@@ -724,6 +729,7 @@ tk_begin_stream(uint64_t start)
 {
 	tk_catalog_begin();
 	tk_skips_init(tk_skipped_load(pipeline_id(), start));
+	tk_load_written_tables(start);
 	MemoryContextSwitchTo(tk_pipeline->context);
 	tk_encoding_init();
 	tk_relations_init();
@@ -735,6 +741,8 @@ tk_begin_stream(uint64_t start)
 	tk_logical_messages_init();
 	tk_follow_table_edits();
 	tk_ensure_table_topics();
+	tk_store_written_tables();
+	tk_store_waiting_tables();
 }
 
 void
@@ -828,6 +836,7 @@ tk_serve_server(bool dry)
 	tk_watch_identities();
 	tk_watch_dropped_tables();
 	tk_finish_table_edits();
+	tk_watch_awaited_topics();
 	if (tk_pipeline->options->auto_repair != TK_AUTO_REPAIR_OFF && !tk_is_last_call())
 		tk_tend_repairer(entry, tk_has_repairable_warnings);
 	tk_check_recovery(NULL);

@@ -23,16 +23,21 @@
  *
  * If the brokers refuse the default codec, the next start sends the same records uncompressed.  Only shared memory
  * keeps that, so the pipeline tries the codec again after it was changed or resumed, or the server has restarted.
+ * The same holds for a lower transaction_timeout, if the brokers refuse the default.
  */
 #include "postgres.h"
 
 #include "decode/retry.h"
 #include "emit/dead_letter.h"
 #include "emit/suspect.h"
+#include "emit/topic_settings.h"
 #include "emit/topics.h"
+#include "kafka/wire/kafka_markers.h"
+#include "kafka/wire/kafka_survey.h"
 #include "protocol/closing.h"
 #include "protocol/outside.h"
 #include "protocol/patience.h"
+#include "server/options/option_reader.h"
 #include "server/runtime/entries.h"
 #include "worker/trouble.h"
 
@@ -75,6 +80,52 @@ give_up_refused_codec(const TkKafkaError *error)
 		return;
 	refusal->codec = true;
 	tk_restart("the brokers refuse " TK_DEFAULT_CODEC ", so it sends its records uncompressed");
+}
+
+/*
+ * Returns a timeout below the refused one, in ms, or 0.  That is the brokers' limit.  Few accounts may read it, and
+ * hosted clusters hide it, so otherwise the usual limits are tried one after the other.
+ */
+static int
+find_lower_timeout(int refused)
+{
+	static const int usual[] = {600000, 300000, 120000, 60000, 30000, 10000};
+	static const TkKafkaWait wait = {5000, tk_is_interrupted};
+	TkRpc	   *rpc = tk_settings_rpc();
+	TkKafkaError error;
+	char		value[32];
+
+	if (rpc != NULL &&
+		tk_survey_broker_config(rpc, "transaction.max.timeout.ms", &wait, value, sizeof(value), &error) == TK_KAFKA_OK)
+	{
+		long		limit = strtol(value, NULL, 10);
+
+		if (limit > 0 && limit < refused)
+			return (int) limit;
+	}
+	for (int i = 0; i < (int) lengthof(usual); i++)
+	{
+		if (usual[i] < refused)
+			return usual[i];
+	}
+	return 0;
+}
+
+/* Restarts the worker with a lower transaction_timeout, if the brokers have refused one that the user has not chosen. */
+static void
+lower_refused_timeout(const TkKafkaError *error)
+{
+	int			timeout;
+
+	if (error->code != TK_INVALID_TRANSACTION_TIMEOUT ||
+		tk_find_option(tk_pipeline->definition->raw_options, "transaction_timeout") != NULL)
+		return;
+	timeout = find_lower_timeout(tk_pipeline->transaction_timeout);
+	if (timeout == 0 || timeout <= tk_pipeline->options->checkpoint_interval)
+		return;
+	tk_pipeline->entry->refusal.timeout = timeout;
+	tk_restart("the brokers refuse a transaction_timeout of %d ms, so it takes %d ms", tk_pipeline->transaction_timeout,
+			   timeout);
 }
 
 void
@@ -149,6 +200,7 @@ tk_kafka_failed(const char *doing, const TkKafkaError *error)
 
 	tk_forward_logs();
 	give_up_refused_codec(error);
+	lower_refused_timeout(error);
 	if (note_refusal(error))
 		ereport(ERROR,
 				(errcode(ERRCODE_FDW_ERROR),

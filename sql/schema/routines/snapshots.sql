@@ -28,6 +28,8 @@ SELECT p.name AS pipeline, s."table"::regclass AS "table", l.block AS blocks_don
 	l.rows, l.rows / t.seconds AS rows_per_second,
 	pg_catalog.make_interval(secs => (nullif(l.blocks, 0) - l.block) * t.seconds / nullif(l.block - l.first_block, 0)) AS remaining,
 	CASE WHEN l."table" IS NOT NULL THEN l.waits_for
+		WHEN EXISTS (SELECT FROM kafka.copy_request r
+			WHERE (r.pipeline_id, r."table", r.kind) = (s.pipeline_id, s."table", 'topic')) THEN 'its topic'
 		WHEN s.existing IS NULL AND s.joined IS NOT NULL THEN 'the end of transactions older than ' || s.joined::text
 		ELSE 'its turn' END AS waits_for,
 	s.began_at
@@ -36,7 +38,7 @@ FROM kafka.pipeline p
 		UNION ALL
 		SELECT r.pipeline_id, r."table", NULL::pg_snapshot, NULL::xid8, NULL::timestamptz
 		FROM kafka.copy_request r LEFT JOIN kafka.snapshot k USING (pipeline_id, "table")
-		WHERE CASE WHEN k.pipeline_id IS NULL THEN r.kind = 'copy' ELSE k.finished_at IS NOT NULL AND r.kind <> 'forget' END
+		WHERE CASE WHEN k.pipeline_id IS NULL THEN r.kind IN ('copy', 'topic') ELSE k.finished_at IS NOT NULL AND r.kind <> 'forget' END
 		GROUP BY 1, 2
 	) s USING (pipeline_id)
 	JOIN pg_catalog.pg_class c ON c.oid = s."table"

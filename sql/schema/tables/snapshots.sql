@@ -23,7 +23,8 @@ ALTER TABLE kafka.snapshot ENABLE ROW LEVEL SECURITY;
 CREATE TABLE kafka.copy_request (
 	pipeline_id integer NOT NULL,			-- a reference would lock the pipeline's row
 	"table" oid NOT NULL,
-	kind text NOT NULL,				-- copy; join = only if it is known, as if it joined now; forget = it will join again
+	kind text NOT NULL,				-- copy; join = only if it is known, as if it joined now; forget = it will join again;
+							-- topic = when its topic exists
 
 	-- A session that publishes a table while it locks out writers knows which rows to copy.  The worker also reads the
 	-- first five columns from the WAL.
@@ -34,7 +35,8 @@ CREATE TABLE kafka.copy_request (
 	filenode oid,
 	attached xid[],
 	repetition text,
-	fixed_at timestamptz				-- the time of "locked_at", which becomes the snapshot's "began_at"
+	fixed_at timestamptz,				-- the time of "locked_at", which becomes the snapshot's "began_at"
+	refusal text					-- with the kind topic: why Kafka refuses it
 );
 CREATE INDEX ON kafka.copy_request (pipeline_id, "table");
 

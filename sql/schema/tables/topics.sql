@@ -19,6 +19,15 @@ CREATE TABLE kafka.written_topic (
 CREATE INDEX ON kafka.written_topic (topic);
 ALTER TABLE kafka.written_topic ENABLE ROW LEVEL SECURITY;
 
+-- The tables that are not new to a pipeline, so that it stops if Kafka refuses their topics (src/emit/written_tables.c)
+CREATE TABLE kafka.written_table (
+	pipeline_id integer,				-- a reference would lock the pipeline's row
+	"table" oid,					-- 0 = the first start has stored its tables
+	dropped_before pg_lsn,
+	PRIMARY KEY (pipeline_id, "table")
+);
+ALTER TABLE kafka.written_table ENABLE ROW LEVEL SECURITY;
+
 -- The values that a key_field has had in a topic, and the table whose records have had each of them last
 CREATE TABLE kafka.written_tag (
 	pipeline_id integer NOT NULL,

@@ -130,7 +130,74 @@ tk_request_locked(const TkDefinition *d, Oid relid, const TkSnapshotEvent *event
 bool
 tk_has_requests(const TkDefinition *d)
 {
-	return tk_find_row("copy_request", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))) != NULL;
+	ListCell   *lc;
+
+	foreach(lc, tk_find_rows("copy_request", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))))
+	{
+		if (!is_of_kind(lfirst(lc), TK_REQUEST_TOPIC))
+			return true;
+	}
+	return false;
+}
+
+static const TkRow *
+find_topic_request(const TkDefinition *d, Oid leaf)
+{
+	return tk_find_row("copy_request", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(leaf)),
+												TK_CELL("kind", CStringGetTextDatum(TK_REQUEST_TOPIC))));
+}
+
+void
+tk_request_after_topic(const TkDefinition *d, Oid leaf, const char *refusal)
+{
+	const TkRow *known = find_topic_request(d, leaf);
+	TkCell		cell = TK_CELL("refusal", CStringGetTextDatum(refusal));
+
+	if (known == NULL)
+		tk_insert_row("copy_request", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(leaf)),
+											   TK_CELL("kind", CStringGetTextDatum(TK_REQUEST_TOPIC)), cell));
+	else if (strcmp(tk_get_text(known, "refusal"), refusal) != 0)
+		(void) tk_update_row(known, TK_CELLS(cell));
+}
+
+const char *
+tk_find_topic_refusal(const TkDefinition *d, Oid leaf)
+{
+	const TkRow *request = find_topic_request(d, leaf);
+
+	return request != NULL ? tk_get_text(request, "refusal") : NULL;
+}
+
+List *
+tk_list_leaves_without_topic(const TkDefinition *d)
+{
+	List	   *leaves = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_find_rows("copy_request", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id),
+													  TK_CELL("kind", CStringGetTextDatum(TK_REQUEST_TOPIC)))))
+		leaves = lappend_oid(leaves, DatumGetObjectId(tk_get_value(lfirst(lc), "table")));
+	return tk_make_oid_set(leaves);
+}
+
+/* The other requests come first, because the bounds of a join would replace those of this snapshot. */
+void
+tk_end_topic_request(const TkDefinition *d, Oid leaf, TkRepetition repetition)
+{
+	(void) tk_carry_out_requests(d, leaf);
+	tk_withdraw_topic_request(d, leaf);
+	if (d->publication != NULL || !tk_restart_snapshot(d, tk_load_snapshot(d, leaf), TK_ON_REQUEST, repetition))
+		tk_request_joined(d, leaf, TK_REPEAT_WRITERS);
+}
+
+/* A request that a session has locked stays, and causes another snapshot at worst. */
+void
+tk_withdraw_topic_request(const TkDefinition *d, Oid leaf)
+{
+	const TkRow *request = find_topic_request(d, leaf);
+
+	if (request != NULL)
+		(void) tk_delete_row(request);
 }
 
 bool
@@ -238,7 +305,8 @@ tk_renew_own_requests(const TkDefinition *d, Oid relid)
 
 /* Requests with bounds come first, and of these the newest last.  All others ask for more rows, so they must win. */
 #define TAKE(condition) \
-	"WITH r AS (DELETE FROM kafka.copy_request WHERE pipeline_id = $1 " condition " RETURNING *) " \
+	"WITH r AS (DELETE FROM kafka.copy_request WHERE pipeline_id = $1 AND kind <> '" TK_REQUEST_TOPIC "' " condition \
+	" RETURNING *) " \
 	"SELECT \"table\", kind, " TK_BOUNDS_COLUMNS ", fixed_at FROM r ORDER BY locked_at NULLS LAST"
 
 /*

@@ -35,6 +35,25 @@ extern void tk_request_copy(const TkDefinition *d, Oid relid, TkRepetition repet
 #define TK_REQUEST_FORGET "forget"
 extern void tk_request_later(const TkDefinition *d, const List *relids, const char *kind, TkRepetition repetition);
 
+/*
+ * The worker leaves out the rows of a leaf until its table has a topic (emit/waiting.h), and this request stays for so
+ * long.  The functions that carry out requests pass over it, and tk_has_requests() does too.
+ */
+#define TK_REQUEST_TOPIC "topic"
+extern void tk_request_after_topic(const TkDefinition *d, Oid leaf, const char *refusal);
+
+/* Returns why Kafka refuses the topic for which the leaf waits, or NULL.  Needs no SPI. */
+extern const char *tk_find_topic_refusal(const TkDefinition *d, Oid leaf);
+
+/* Returns the set of leaves with such a request. */
+extern List *tk_list_leaves_without_topic(const TkDefinition *d);
+
+/* The wait is over, so the leaf's snapshot is asked for.  The pipeline must be locked. */
+extern void tk_end_topic_request(const TkDefinition *d, Oid leaf, TkRepetition repetition);
+
+/* The same without a snapshot, for a leaf that isn't sent any more */
+extern void tk_withdraw_topic_request(const TkDefinition *d, Oid leaf);
+
 /* Asks for an event TK_ON_JOIN_LOCKED. */
 extern void tk_request_locked(const TkDefinition *d, Oid relid, const TkSnapshotEvent *event);
 

@@ -15,6 +15,8 @@
 #include "utils/wait_event.h"
 
 #include "server/catalog/catalog.h"
+#include "server/runtime/entries.h"
+#include "server/runtime/permit.h"
 #include "server/runtime/process.h"
 #include "sql/api/cluster.h"
 
@@ -83,6 +85,15 @@ tk_name_bootstrap_servers(Oid server)
 			return defGetString(lfirst_node(DefElem, lc));
 	}
 	return "<broker>";
+}
+
+bool
+tk_may_ask_cluster(const TkDefinition *d)
+{
+	TkEntryCopy copy = tk_copy_entry(tk_catalog_oid(), d->pipeline_id);
+
+	return copy.entry != NULL && !copy.restored && copy.failures == 0 && copy.state != TK_STATE_DEVELOPMENT &&
+		tk_mode == TK_MODE_SEND && tk_describe_other_host(tk_options_of(d)->hosts) == NULL;
 }
 
 TkKafkaConf *

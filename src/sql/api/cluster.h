@@ -12,6 +12,7 @@
 #include "postgres.h"
 
 #include "kafka/wire/kafka_rpc.h"
+#include "server/catalog/catalog.h"
 
 /* A cluster, and the user whose credentials are used for it */
 typedef struct TkCluster
@@ -23,6 +24,9 @@ typedef struct TkCluster
 	TkRpc	   *rpc;
 	TkTransactionList list;
 } TkCluster;
+
+/* May an application's statement ask the pipeline's cluster?  Not if the pipeline must not, or fails to. */
+extern bool tk_may_ask_cluster(const TkDefinition *d);
 
 /* Returns the options for requests of this session, and prepares its end; NULL: the server was dropped. */
 extern TkKafkaConf *tk_cluster_conf(const TkCluster *c);

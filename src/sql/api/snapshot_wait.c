@@ -15,6 +15,7 @@
 #include "utils/pg_lsn.h"
 #include "utils/snapmgr.h"
 
+#include "server/catalog/snapshot_request.h"
 #include "server/catalog/unfinished.h"
 #include "server/oids.h"
 #include "server/relayed/handover.h"
@@ -39,6 +40,7 @@ typedef struct Poll
 	const char *pipeline;
 	const List *relids;			/* NIL for all tables of the pipeline */
 	bool		awaits_notes;
+	bool		awaits_topics;	/* also the snapshots of tables whose topics Kafka refuses */
 	XLogRecPtr	wanted_until;	/* rows that the pipeline wants from a relay's source count up to here */
 	bool		finished;
 	bool		has_warned;
@@ -75,6 +77,20 @@ warn_of_obstacle(Poll *poll, const List *awaited)
 	}
 }
 
+/* The same for leaves that wait for their topics. */
+static void
+warn_of_refused_topic(const TkDefinition *d, Poll *poll, const List *leaves)
+{
+	const char *refusal = leaves != NIL && !poll->has_warned ? tk_find_topic_refusal(d, linitial_oid(leaves)) : NULL;
+
+	if (refusal == NULL)
+		return;
+	poll->has_warned = true;
+	ereport(WARNING,
+			(errmsg("a snapshot of pipeline \"%s\" waits: %s", poll->pipeline, refusal),
+			 errhint("The view kafka.warnings has the remedy.")));
+}
+
 /* Returns the leaves of the awaited tables. */
 static List *
 list_leaves(const TkDefinition *d, const Poll *poll, const List *published)
@@ -101,7 +117,12 @@ are_finished(const TkDefinition *d, Poll *poll)
 	TkUnfinished found = tk_find_unfinished(d, tk_options_of(d));
 	List	   *wanted = poll->relids != NIL ? list_leaves(d, poll, found.published) : found.published;
 	List	   *awaited = list_concat(tk_oids_in_set(wanted, found.begun), tk_oids_in_set(wanted, found.expected));
+	List	   *refused = tk_list_leaves_without_topic(d);
 
+	if (poll->awaits_topics)
+		warn_of_refused_topic(d, poll, tk_oids_in_set(awaited, refused));
+	else
+		awaited = tk_oids_not_in_set(awaited, refused);
 	if (tk_has_relay())
 		warn_of_obstacle(poll, awaited);
 	return awaited == NIL && found.untold == NIL;
@@ -195,7 +216,8 @@ await_snapshots(Poll poll, int64 give_up)
 bool
 tk_await_snapshots(const char *name, Oid relid, int64 give_up)
 {
-	Poll		poll = {.pipeline = name,.relids = OidIsValid(relid) ? list_make1_oid(relid) : NIL,.awaits_notes = true};
+	Poll		poll = {.pipeline = name,.relids = OidIsValid(relid) ? list_make1_oid(relid) : NIL,.awaits_notes = true,
+	.awaits_topics = true};
 
 	return await_snapshots(poll, give_up);
 }

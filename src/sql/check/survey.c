@@ -506,7 +506,14 @@ look_at_timeout(Survey *s)
 	limit = status == TK_KAFKA_OK ? strtoll(value, NULL, 10) : 0;
 	if (limit <= 0)
 		return true;
-	if (limit < s->options->transaction_timeout)
+
+	/* The default follows the limit (worker/refusal.c), unless no checkpoint would fit. */
+	if (limit <= s->options->checkpoint_interval)
+		add_row(s, "transaction.max.timeout.ms", TK_CHECK_MISSING,
+				psprintf("the broker's limit is " INT64_FORMAT " ms, and the option checkpoint_interval %d ms", limit,
+						 s->options->checkpoint_interval),
+				tk_propose_option(&s->plan, InvalidOid, "checkpoint_interval", "null"));
+	else if (limit < s->options->transaction_timeout && tk_find_option(s->plan.d.raw_options, "transaction_timeout") != NULL)
 		add_row(s, "transaction.max.timeout.ms", TK_CHECK_MISSING,
 				psprintf("the broker's limit is " INT64_FORMAT " ms, and the option transaction_timeout %d ms", limit,
 						 s->options->transaction_timeout),

@@ -67,6 +67,7 @@
 #include "sql/produce/key_secret.h"
 #include "sql/produce/produce.h"
 #include "sql/produce/producers.h"
+#include "sql/produce/record_size.h"
 #include "sql/tables/checks.h"
 
 PG_FUNCTION_INFO_V1(tk_rotate_key);
@@ -706,7 +707,10 @@ tk_produce(PG_FUNCTION_ARGS)
 		tk_keep_record(pipeline, &message, tk_add_kept_headers(json, &headers, message.nheaders),
 					   argument_type(fcinfo, 1) == BYTEAOID);
 	else
+	{
+		tk_check_record_size(&chosen, topic, &message, &headers);
 		write_message(chosen.entry, chosen.catalog, &message, &headers);
+	}
 	tk_note_production(chosen.catalog, chosen.pipeline_id, NameStr(chosen.name));
 	PG_RETURN_VOID();
 }

@@ -24,6 +24,7 @@
 #include "sql/api/development.h"
 #include "sql/produce/headers.h"
 #include "sql/produce/produce.h"
+#include "sql/produce/record_size.h"
 
 PG_FUNCTION_INFO_V1(tk_set_headers);
 
@@ -189,6 +190,7 @@ write_for_all_pipelines(const TkBuffer *headers, int n)
 	pipelines = select_usable_pipelines(tk_copy_entries(MyDatabaseId));
 	while (pipelines != NIL)
 		pipelines = write_for_oldest_key(pipelines, headers, n);
+	tk_note_transaction_headers(headers, n);
 }
 
 /* SQL: kafka.set_headers(headers jsonb) → void */

@@ -16,8 +16,6 @@
 
 #include "kafka/wire/kafka_survey.h"
 #include "server/relayed/relay_copies.h"
-#include "server/runtime/entries.h"
-#include "server/runtime/permit.h"
 #include "server/table/leaves.h"
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
@@ -91,15 +89,6 @@ ask_for_policy(TkCluster *cluster, TkTopicSurvey *topic)
 }
 
 static bool
-may_ask_kafka(const TkSentTable *table)
-{
-	TkEntryCopy copy = tk_copy_entry(tk_catalog_oid(), table->d->pipeline_id);
-
-	return copy.entry != NULL && !copy.restored && copy.failures == 0 && copy.state != TK_STATE_DEVELOPMENT &&
-		tk_mode == TK_MODE_SEND && tk_describe_other_host(table->options->hosts) == NULL;
-}
-
-static bool
 is_compacted(const TkSentTable *table)
 {
 	TkCluster  *cluster = palloc0(sizeof(TkCluster));
@@ -109,7 +98,7 @@ is_compacted(const TkSentTable *table)
 	cluster->user = table->d->owner;
 	PG_TRY();
 	{
-		if (topic.topic[0] != '\0' && may_ask_kafka(table))
+		if (topic.topic[0] != '\0' && tk_may_ask_cluster(table->d))
 			ask_for_policy(cluster, &topic);
 	}
 	PG_FINALLY();

@@ -21,6 +21,7 @@
 
 #include "server/catalog/journal.h"
 #include "server/catalog/proposals.h"
+#include "server/catalog/snapshot_request.h"
 #include "server/catalog/warning_hints.h"
 #include "server/oids.h"
 #include "server/options/option_values.h"
@@ -70,6 +71,21 @@ review_copy(TkReview *review)
 							psprintf("table %s has no replica identity at the source, so its updates and deletes "
 									 "are not sent", tk_qualified_name(relid)),
 							tk_suggest_altering(relid, TK_ADD_PRIMARY_KEY));
+}
+
+/* The worker has found that Kafka refuses the topic of a new table (emit/waiting.h). */
+static void
+review_refused_topic(TkReview *review)
+{
+	const TkSentTable *table = review->table;
+	const char *refusal = tk_find_topic_refusal(table->d, RelationGetRelid(review->member));
+
+	if (refusal != NULL)
+		tk_add_finding(review, TK_WARNING_NOT_SENT,
+					   psprintf("table %s waits for its topic: %s", tk_qualified_name(table->relid), refusal),
+					   psprintf("Create the topic, or remove the cause of the refusal. The pipeline then sends the table's "
+								"rows by itself. Or choose another topic: %s.",
+								tk_propose_table_options(table->d, table->relid, "{\"topic\": \"<topic>\"}")));
 }
 
 /* The events of an outbox lack nothing, because the relay stops if they need such a column. */
@@ -184,6 +200,7 @@ static void (*const reviewers[]) (TkReview *review) =
 	review_partition,
 		review_copy,
 		tk_review_key,
+		review_refused_topic,
 		review_missing_types,
 		review_unpublished_generated,
 		review_large_objects,

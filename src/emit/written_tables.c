@@ -1,0 +1,104 @@
+/*
+ * written_tables.c
+ *	  The table kafka.written_table: see written_tables.h.
+ *
+ * The row with the table 0 says that the first start has stored its tables.  Without that row no table is new, as in a
+ * pipeline that was just created, restored from a dump or inherited from a lost relay.
+ */
+#include "postgres.h"
+
+#include "access/xlog.h"
+#include "utils/hsearch.h"
+#include "utils/lsyscache.h"
+#include "utils/pg_lsn.h"
+
+#include "emit/written_tables.h"
+#include "protocol/pipeline.h"
+#include "server/catalog/catalog.h"
+#include "server/catalog/rows.h"
+#include "server/table/sending.h"
+
+static HTAB *written = NULL;	/* of OIDs; NULL: this process is no worker */
+static List *unstored = NIL;	/* of OIDs, in the pipeline's context */
+
+static bool
+is_written(Oid relid)
+{
+	return hash_search(written, &relid, HASH_FIND, NULL) != NULL;
+}
+
+/* The row of a dropped table stays for as long as the stream may have changes of that table. */
+static void
+retire_dropped(const TkRow *row, XLogRecPtr start)
+{
+	if (tk_is_null(row, "dropped_before"))
+		(void) tk_update_row(row, TK_CELLS(TK_CELL("dropped_before", LSNGetDatum(GetXLogInsertRecPtr()))));
+	else if (DatumGetLSN(tk_get_value(row, "dropped_before")) <= start)
+		(void) tk_delete_row(row);
+}
+
+void
+tk_load_written_tables(XLogRecPtr start)
+{
+	HASHCTL		control = {.keysize = sizeof(Oid),.entrysize = sizeof(Oid),.hcxt = tk_pipeline->context};
+	ListCell   *lc;
+
+	written = hash_create("transactional_kafka written tables", 64, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	foreach(lc, tk_find_rows("written_table", TK_CELLS(TK_OF_PIPELINE(tk_pipeline->definition->pipeline_id))))
+	{
+		Oid			relid = DatumGetObjectId(tk_get_value(lfirst(lc), "table"));
+
+		(void) hash_search(written, &relid, HASH_ENTER, NULL);
+		if (OidIsValid(relid) && get_rel_relkind(relid) == '\0')
+			retire_dropped(lfirst(lc), start);
+	}
+}
+
+bool
+tk_is_table_new(Oid relid)
+{
+	return written != NULL && is_written(InvalidOid) && !is_written(relid);
+}
+
+void
+tk_note_written_table(Oid relid)
+{
+	MemoryContext caller;
+
+	if (written == NULL || is_written(relid))
+		return;
+	(void) hash_search(written, &relid, HASH_ENTER, NULL);
+	caller = MemoryContextSwitchTo(tk_pipeline->context);
+	unstored = lappend_oid(unstored, relid);
+	MemoryContextSwitchTo(caller);
+}
+
+void
+tk_note_first_tables(const List *tables)
+{
+	const ListCell *lc;
+
+	if (written == NULL || is_written(InvalidOid))
+		return;
+	foreach(lc, tables)
+		tk_note_written_table(((const TkTableName *) lfirst(lc))->relid);
+	tk_note_written_table(InvalidOid);
+}
+
+void
+tk_store_written_tables(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	ListCell   *lc;
+
+	if (likely(unstored == NIL))
+		return;
+	tk_transaction_begin();
+	foreach(lc, unstored)
+		tk_insert_unseen_row("written_table", TK_CELLS(TK_OF_PIPELINE(tk_pipeline->definition->pipeline_id),
+													   TK_CELL("table", ObjectIdGetDatum(lfirst_oid(lc)))));
+	tk_transaction_commit();
+	MemoryContextSwitchTo(caller);
+	list_free(unstored);
+	unstored = NIL;
+}
