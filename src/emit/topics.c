@@ -292,8 +292,7 @@ describe_refusal(const char *doing, const TkKafkaError *error, bool has_config, 
 		*cause = TK_BECAUSE_TOPIC_CONFIG_REFUSED;
 	else if (tk_is_invalid_partitions(error->code))
 		*cause = TK_BECAUSE_TOPIC_PARTITIONS_REFUSED;
-	return psprintf("%s while %s: %s", denied ? "not authorized" : "refused configuration", doing,
-					tk_strip_doing(error->message, doing));
+	return psprintf("%s while %s: %s", denied ? "not authorized" : "refused configuration", doing, error->message);
 }
 
 /*
