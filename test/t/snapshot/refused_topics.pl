@@ -4,6 +4,8 @@ use strict;
 use warnings;
 
 use AutoRepair;
+use Container;
+use JSON::PP ();
 use KafkaRequest ();
 use ManagedSource;
 use Test::More;
@@ -150,17 +152,25 @@ query($node, qq(SELECT kafka.alter_pipeline('$name', '{"snapshot": "none"}')));
 stops('unread', create_rows('unread'), 'a new table stops a pipeline without snapshots');
 is_deeply([ values_of('op', consume_until("$name.public.unread", 2)) ], [qw(c c)], '... which loses no change');
 
-# A relay, which doesn't store the table
+# A relay's container, which doesn't store the table
 $name = 'refusing';
-my ($source, $relay) = (new_source('source'), new_relay('relay'));
+my $source    = new_source('source');
+my $container = Container->new('relay', {});
+my $relay     = $container->{node};
 query($source, create_rows('old'));
-query($relay, "CALL kafka.create_relay('rt', " . quote(address_of($source)) . ", include => 'public[.].*')");
-create_pipeline($relay, $name, options => { include => 'public[.].*', topic_partitions => 1 });
+$container->write_file(JSON::PP->new->encode({
+	name => $name, kafka => { 'bootstrap.servers' => broker() }, source => { url => address_of($source), include => 'public[.].*' } }));
+$container->start;
+wait_until { $container->read_log =~ /agree with the file/ } 'the start';
+catch_up($relay);
 block('fresh');
 query($source, create_rows('fresh'));
 waits($relay, 'fresh');
 query($source, q(UPDATE fresh SET v = 'b'; DELETE FROM fresh WHERE id = 2; INSERT INTO old VALUES (3, 'a')));
 is(scalar consume_until("$name.public.old", 3, settle => 0), 3, "a relay's other table goes on");
+like($container->run_script(['status']), qr/: degraded\n.*fresh waits for its topic.*Create the topic/s, '"status" has the remedy');
+like($container->run_script(['verify']), qr/\A[1-9].*waits for a topic/s, '"verify" fails');
+like($container->run_script(['apply']), qr/\A0:/, '"apply" does not wait');
 unblock('fresh');
 is(list_records($relay, 'fresh'), 'r1b', 'the topic begins with the rows of the source');
 
