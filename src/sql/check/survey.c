@@ -513,7 +513,8 @@ look_at_timeout(Survey *s)
 				psprintf("the broker's limit is " INT64_FORMAT " ms, and the option checkpoint_interval %d ms", limit,
 						 s->options->checkpoint_interval),
 				tk_propose_option(&s->plan, InvalidOid, "checkpoint_interval", "null"));
-	else if (limit < s->options->transaction_timeout && tk_find_option(s->plan.d.raw_options, "transaction_timeout") != NULL)
+	else if (limit < s->options->transaction_timeout &&
+			 tk_find_option(s->plan.d.raw_options, "transaction_timeout") != NULL)
 		add_row(s, "transaction.max.timeout.ms", TK_CHECK_MISSING,
 				psprintf("the broker's limit is " INT64_FORMAT " ms, and the option transaction_timeout %d ms", limit,
 						 s->options->transaction_timeout),
