@@ -97,3 +97,13 @@ AND "table" IN (SELECT oid FROM pg_catalog.pg_class) AND (pipeline_id, "table"::
 	above AS (TABLE sent UNION SELECT id, inhparent FROM above JOIN pg_catalog.pg_inherits ON inhrelid = oid),
 	below AS (TABLE sent UNION SELECT id, inhrelid FROM below JOIN pg_catalog.pg_inherits ON inhparent = oid)
 	TABLE above UNION TABLE below)$$);
+
+-- The first start fills this table.
+CREATE TABLE kafka.written_table (
+	pipeline_id integer,
+	"table" oid,
+	dropped_before pg_lsn,
+	PRIMARY KEY (pipeline_id, "table")
+);
+ALTER TABLE kafka.written_table ENABLE ROW LEVEL SECURITY;
+ALTER TABLE kafka.copy_request ADD refusal text;

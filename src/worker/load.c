@@ -21,6 +21,7 @@
 #include "server/catalog/catalog.h"
 #include "server/catalog/rows.h"
 #include "server/catalog/takeover.h"
+#include "server/options/option_reader.h"
 #include "server/options/properties.h"
 #include "server/pg_compat.h"
 #include "server/relayed/copy_options.h"
@@ -358,6 +359,8 @@ load_definition(void)
 	if (!tk_pipeline_load_for_reading())
 		return false;
 	d = pipeline.definition;
+	if (pipeline.entry->refusal.timeout != 0 && tk_find_option(d->raw_options, "transaction_timeout") == NULL)
+		pipeline.transaction_timeout = pipeline.entry->refusal.timeout & ~1;
 	if (tk_tells_of_failures())
 		warn_of_stored_values(d);
 	if (pipeline.remembered.started)

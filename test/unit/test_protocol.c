@@ -187,11 +187,14 @@ make_markers_world(void)
 		leave_odd_timeout();
 }
 
+static int	checkpoint_timeout; /* ms */
+
 /* These worlds need more coincidences than those of make_rare_world(), and make the rest of a run less varied. */
 static void
 make_special_world(uint64_t seed)
 {
 	tk_test_speedup = SHORT_PROBES;
+	checkpoint_timeout = 600000;
 	switch (seed % 50)
 	{
 		case 1:					/* new containers, and copies of the server */
@@ -220,6 +223,10 @@ make_special_world(uint64_t seed)
 			sim.offline_at_marker = 300;
 			sim.transaction_timeout = 500 * MS;
 			sim.calm_at += 10 * SECOND;
+			break;
+		case 24:				/* a slow broker, whose checkpoints time out unless it acknowledges records */
+			sim.slow = 100;
+			checkpoint_timeout = 1000;
 			break;
 		case 25:				/* a dump that is restored, with or without its original */
 			tk_test_speedup = 1;
@@ -317,7 +324,7 @@ load_pipeline(void)
 	p->accepting = sim.catalog.accepted_lsn != 0 && !p->accepted_elsewhere;
 	p->accept_lsn = sim.catalog.accepted_lsn;
 	p->policy = sim.policy;
-	p->checkpoint_timeout = 600000;
+	p->checkpoint_timeout = checkpoint_timeout;
 	p->transaction_timeout = sim.transaction_timeout == NEVER ? INT_MAX - 1 : (int) (sim.transaction_timeout / 1000);
 	p->progress_topic = "2";	/* PROGRESS_PARTITION */
 	p->dumped_topic = sim.is_restored && !sim.catalog.started ? DUMPED_TOPIC : NULL;

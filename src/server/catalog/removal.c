@@ -56,7 +56,7 @@ tk_delete_state_rows(int32 pipeline_id)
 	static const char *const tables[] = {
 		"takeover", "copy_request", "snapshot_end", "masked_topic", "former_field", "vacated_name", "warning",
 		"kept_keys", "written_schema", "written_tag", "column_event", "verification", "checkpoint", "pipeline_home",
-		"pipeline_state"
+		"written_table", "pipeline_state"
 	};
 
 	(void) tk_require_own_table("checkpoint");
@@ -70,7 +70,7 @@ void
 tk_delete_foreign_state(int32 pipeline_id)
 {
 	static const char *const tables[] = {
-		"pipeline_state", "checkpoint", "written_topic", "written_schema", "verification", "takeover"
+		"pipeline_state", "checkpoint", "written_topic", "written_table", "written_schema", "verification", "takeover"
 	};
 
 	delete_rows(tables, lengthof(tables), pipeline_id);
