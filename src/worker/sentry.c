@@ -154,7 +154,7 @@ tk_sentry_main(Datum arg)
 		answers = answers && may_answer(stopped_as);
 		if (answers)
 			answer_probes();
-		if (!tk_stop_wanted())
+		if (tk_pipeline->entry->wanted)
 			tk_relieve_sentry(answers);
 	}
 	PG_CATCH();
