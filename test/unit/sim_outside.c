@@ -651,6 +651,7 @@ tk_catalog_rows(int64_t held, TkCommittables *result)
 {
 	int64_t		last_id = 0;
 	int			last_attempt = 0;
+	bool		is_slot_proof = !sim.catalog.gave_way || mutation == SHED_SLOT_IS_PROOF;
 
 	memset(result, 0, sizeof(*result));
 	for (int i = 0; i < sim.retained; i++)
@@ -671,7 +672,8 @@ tk_catalog_rows(int64_t held, TkCommittables *result)
 			continue;
 		if (row->id > result->newest)
 			result->newest = row->id;
-		if ((row->state == ROW_COMMITTED || row->end_lsn <= sim.catalog.confirmed) && row->id > result->committed)
+		if ((row->state == ROW_COMMITTED || (is_slot_proof && row->end_lsn <= sim.catalog.confirmed)) &&
+			row->id > result->committed)
 			result->committed = row->id;
 	}
 	result->next_attempt = last_id > result->committed ? last_attempt + 1 : 1;
@@ -700,6 +702,7 @@ tk_catalog_settle(int64_t held, bool redriven, const char *reason)
 {
 	Row		   *row = find_prepared();
 
+	sim.catalog.gave_way = false;
 	if (row == NULL)
 		return;
 	row->state = row->id <= held ? ROW_COMMITTED : ROW_ABORTED;
@@ -730,6 +733,11 @@ tk_catalog_instances(const uint64_t instances[2])
 	/* The old primary may have carried out accept_position(), and then Kafka is beyond the slot. */
 	if (sim.catalog.slot_anew && sim.catalog.confirmed > held)
 		violated("a slot that was made anew is not noticed");
+
+	/* All ids are fenced, so what Kafka lacks of the shed transactions is final. */
+	for (int i = sim.undecided; i < sim.nsource && sim.source[i].end_lsn <= sim.catalog.shed_lsn; i++)
+		sim.source[i].nrecords = 0;
+	expect_anew();
 	check_unstored_topics();
 	sim.catalog.instances[0] = instances[0];
 	sim.catalog.instances[1] = instances[1];

@@ -120,6 +120,8 @@ typedef enum Happening
 	HAPPENED_SLOT_WENT_BACK,
 	HAPPENED_SLOT_FOLLOWED,		/* that of an idle pipeline */
 	HAPPENED_SLOT_ANEW,
+	HAPPENED_GAVE_WAY,
+	HAPPENED_SHED_PREPARED,
 	HAPPENED_ACCEPTED,
 	HAPPENED_ACCEPTED_AGAIN,
 	HAPPENED_NO_VOTE,
@@ -225,6 +227,8 @@ typedef struct Catalog
 	int			prefix;			/* in use; -1: none yet */
 	int			pool_size;
 	uint64_t	settled_lsn;	/* stop_lsn there */
+	bool		gave_way;
+	uint64_t	shed_lsn;		/* a shedder has given up what Kafka lacks up to here; only the oracle knows that */
 	TkSnapshot	tables[TABLES]; /* kafka.snapshot */
 	uint32_t	existing[TABLES];	/* their sets: a bit for each source transaction */
 	TkCopied	copied;			/* only with a planted mistake */

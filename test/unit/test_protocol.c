@@ -435,6 +435,32 @@ lose_tail(void)
 	all_become_visible();
 }
 
+/* Steps 2 and 3 of worker/shedder.c, to the end of any transaction.  The shedder may crash between them. */
+static void
+give_way(void)
+{
+	Catalog    *catalog = &sim.catalog;
+	uint64_t	position = sim.source[between(0, sim.committed - 1)].end_lsn;
+	Row		   *prepared = find_prepared();
+
+	if (position <= later(catalog->confirmed, catalog->settled_lsn) || position > sim.flushed_lsn)
+		return;
+	HAPPENED(GAVE_WAY);
+	TRACE("a shedder gives up the WAL up to %" PRIu64, position);
+	if (prepared != NULL && !catalog->gave_way && prepared->end_lsn <= catalog->confirmed)
+		prepared->state = ROW_COMMITTED;
+	else if (prepared != NULL && prepared->end_lsn <= position)
+		HAPPENED(SHED_PREPARED);
+	catalog->gave_way = sim.table_given_up = true;
+	catalog->shed_lsn = position;
+	if (mutation != SHED_BEFORE_STORE)
+		catalog->settled_lsn = position;
+	if (chance(800))
+		catalog->confirmed = position;
+	if (chance(500))
+		catalog->confirmed_on_disk = catalog->confirmed;
+}
+
 /* Between two lives */
 static void
 process_has_ended(Death how)
@@ -478,6 +504,9 @@ process_has_ended(Death how)
 		sim.catalog.confirmed = sim.catalog.confirmed_on_disk = sim.wal_end;
 		sim.catalog.slot_anew = true;
 	}
+	if (sim.slot_faults > 0 && !sim.standby && !sim.calm && sim.committed > 0 &&
+		sim.catalog.slot_created && !sim.catalog.slot_anew && sim.catalog.accepted_lsn == 0 && chance(300))
+		give_way();
 	if (sim.calm && ++sim.deaths_when_calm > 30)
 		violated("it starts again and again");
 	run_clock(sim.now + between(1 * MS, how == DEATH_NONE ? 10 * MS : 500 * MS));
@@ -736,6 +765,8 @@ everything_that_can_happen_has_happened(void)
 		[HAPPENED_SLOT_WENT_BACK] = "the slot went back with a crash of the server",
 		[HAPPENED_SLOT_FOLLOWED] = "the slot of an idle pipeline followed",
 		[HAPPENED_SLOT_ANEW] = "a slot that was made anew was noticed",
+		[HAPPENED_GAVE_WAY] = "a shedder gave up WAL",
+		[HAPPENED_SHED_PREPARED] = "a shedder passed a prepared checkpoint",
 		[HAPPENED_ACCEPTED] = "the operator accepted a position",
 		[HAPPENED_ACCEPTED_AGAIN] = "the operator was asked for the position again after a failover",
 		[HAPPENED_NO_VOTE] = "a row without a description of its transaction",
@@ -829,6 +860,8 @@ static const char *const mistakes[MUTATIONS] = {
 	[RECORDED_POSITION_ONLY] = "the slot is compared with the recorded position only, not with the checkpoints' ends",
 	[IDLE_CONFIRM_FIRST] = "the slot of an idle pipeline is confirmed before its position is recorded",
 	[ANY_SLOT_POSITION] = "a start takes any position of the slot",
+	[SHED_SLOT_IS_PROOF] = "a slot that a shedder has moved proves that a checkpoint has committed",
+	[SHED_BEFORE_STORE] = "a shedder moves the slot without storing its position",
 	[READ_UNREPLICATED] = "what no synchronous standby has is read",
 	[NO_ADOPTED_ROW] = "a promoted server writes no row for what it adopts",
 	[NO_TIMELINE] = "a promoted server doesn't know its history",
