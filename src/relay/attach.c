@@ -124,17 +124,25 @@ has_own_schema(const TkRelay *relay)
 						  "AND rolsuper", TK_ARGS(relay->prefix)).nrows > 0;
 }
 
-/* A copy that somebody has dropped is created again. */
+/*
+ * A copy that somebody has dropped is created again.  renews_since: see renewal.c.  NULL: the source may have another
+ * history than the topics.
+ */
 static void
-detach_copies(const TkRelay *relay)
+detach_copies(const TkRelay *relay, const char *renews_since)
 {
 	if (!has_own_schema(relay))
 		(void) tk_relay_query(psprintf(CREATE_OWN_SCHEMA, relay->prefix), TK_NO_ARGS);
 	tk_subscribe_to_messages(relay, false);
 	(void) tk_relay_query("DELETE FROM kafka.relay_table WHERE NOT EXISTS (SELECT FROM pg_class "
 						  "WHERE oid = \"table\"); "
-						  "DELETE FROM kafka.relay_type WHERE NOT EXISTS (SELECT FROM pg_type t WHERE t.oid = type); "
-						  "UPDATE kafka.relay SET heartbeat = NULL; "
+						  "DELETE FROM kafka.relay_type WHERE NOT EXISTS (SELECT FROM pg_type t WHERE t.oid = type)",
+						  TK_NO_ARGS);
+	(void) tk_relay_query("UPDATE kafka.relay SET heartbeat = "
+						  "CASE WHEN $1 IS NOT NULL THEN jsonb_build_object('renews_since', $1) END",
+						  TK_ARGS(renews_since));
+	(void) tk_relay_query(renews_since != NULL ?
+						  "SELECT kafka.relay_doubt(NULL, 'the relay has a new slot', kafka.relay_difference('changes'))" :
 						  "SELECT kafka.relay_doubt(NULL, 'the relay has a new slot', has_lost => true)", TK_NO_ARGS);
 	tk_relay_commit();
 }
@@ -334,7 +342,7 @@ tk_adopt_relay(const TkRelay *relay)
 		(void) tk_try_subtransaction(read_timelines, &timelines);
 	tk_prove_relay_lost(source, relay);
 	tk_install_at_source(source, relay);
-	detach_copies(relay);
+	detach_copies(relay, NULL);
 	lost = tk_ask_source(source, relay, "SELECT * FROM kafka_relay_NAME.adopt($1)", TK_ARGS(relay->id));
 	notes = tk_text_at(lost, 0, 1);
 	is_released = inherit_release(relay, notes);
@@ -362,14 +370,14 @@ tk_adopt_relay(const TkRelay *relay)
 }
 
 void
-tk_prepare_stream(const TkRelay *relay)
+tk_prepare_renewed_stream(const TkRelay *relay, const char *since)
 {
 	TkSource   *source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
 	TkSource   *creator = tk_connect_catalog_reader(relay);
 	XLogRecPtr	start;
 
 	tk_install_at_source(source, relay);
-	detach_copies(relay);
+	detach_copies(relay, since);
 	tk_stop_subscription(relay);
 	tk_drop_source_slot(source, relay);
 	publish_tables(source, relay);
@@ -379,6 +387,12 @@ tk_prepare_stream(const TkRelay *relay)
 	follow_catalog(creator, relay);
 	tk_forget_later_positions(relay, start);
 	begin_stream_at(relay, start);
+}
+
+void
+tk_prepare_stream(const TkRelay *relay)
+{
+	tk_prepare_renewed_stream(relay, NULL);
 }
 
 void

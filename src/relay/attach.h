@@ -20,6 +20,9 @@ extern void tk_attach_relay(const TkRelay *relay);
 /* Takes all steps of that function, except that the subscription stays disabled.  The caller commits. */
 extern void tk_prepare_stream(const TkRelay *relay);
 
+/* The same after the source has invalidated the slot, which has delivered all changes up to the time "since". */
+extern void tk_prepare_renewed_stream(const TkRelay *relay, const char *since);
+
 /* The second function returns when the apply worker has ended. */
 extern void tk_start_subscription(const TkRelay *relay);
 extern void tk_stop_subscription(const TkRelay *relay);

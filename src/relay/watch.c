@@ -81,6 +81,8 @@ static int64 heartbeat_due_us = 0;
 static bool is_intact = false;
 static bool has_objects = false;
 static bool has_triggers = false;
+static bool is_invalidated = false;
+static char renewal_obstacle[TK_REASON_MAX] = "";
 static char awaited[256] = "";
 static char failed_update[256] = "";
 static TkRelayTrouble lost_right;
@@ -113,6 +115,19 @@ void
 tk_show_failed_update(const char *cause)
 {
 	tk_copy_text(failed_update, sizeof(failed_update), cause != NULL ? cause : "");
+}
+
+void
+tk_show_renewal_obstacle(const char *obstacle)
+{
+	tk_copy_text(renewal_obstacle, sizeof(renewal_obstacle),
+				 obstacle != NULL ? psprintf("; it takes no new one by itself, because %s", obstacle) : "");
+}
+
+bool
+tk_is_slot_invalidated(void)
+{
+	return is_invalidated;
 }
 
 void
@@ -216,8 +231,9 @@ show_break(TkTextRows answer, const TkRelayState *state)
 	(void) find_last_receipt(&awaits_source);
 	if (!tk_bool_at(answer, 0, HAS_SLOT))
 		tk_show_relay_state(watched, "slot_lost",
-							psprintf("its replication slot \"%s\" at the source was dropped or invalidated",
-									 watched->prefix), TK_BECAUSE(SOURCE_SLOT_GONE));
+							psprintf("its replication slot \"%s\" at the source was dropped or invalidated%s",
+									 watched->prefix, is_invalidated ? renewal_obstacle : ""),
+							TK_BECAUSE(SOURCE_SLOT_GONE));
 	else if (tk_bool_at(answer, 0, IS_REPLACED) && watched->awaits_heirs)
 		tk_show_relay_state(watched, "failed", "another relay of this name has the slot", TK_BECAUSE(SLOT_ADOPTED));
 	else if (tk_text_at(answer, 0, NUMBER) == NULL)
@@ -321,6 +337,7 @@ judge_answer(TkTextRows answer, const TkRelayState *state)
 	has_triggers = !tk_uses_event_triggers(watched) ||
 		(tk_bool_at(answer, 0, HAS_TRIGGERS) && tk_text_at(answer, 0, DISABLED_TRIGGER) == NULL &&
 		 !tk_bool_at(answer, 0, ARE_TRIGGERS_OFF));
+	is_invalidated = tk_text_at(answer, 0, HAS_SLOT) != NULL && !tk_bool_at(answer, 0, HAS_SLOT);
 	is_intact = !show_break(answer, state);
 	if (is_intact)
 		show_hindrance(answer, state);

@@ -48,4 +48,10 @@ extern void tk_show_failed_update(const char *cause);
 /* Says in the state why the slot doesn't move, or (NULL) no longer. */
 extern void tk_show_held_slot(const char *reason, TkDiagnosis diagnosis);
 
+/* Did the last heartbeat find the slot, but invalidated? */
+extern bool tk_is_slot_invalidated(void);
+
+/* Says in the state slot_lost why the relay takes no new slot by itself.  NULL: nothing hinders it. */
+extern void tk_show_renewal_obstacle(const char *obstacle);
+
 #endif							/* TK_RELAY_WATCH_H */

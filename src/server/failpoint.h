@@ -60,6 +60,10 @@
 	X(MEND_KEYS_SENT, "mend-keys-sent") \
 	X(VERIFY_TABLE_LOCKED, "verify-table-locked") \
 	X(AMID_REPAIR, "amid-repair") \
+	X(SHED_PLANNED, "shed-planned") \
+	X(SHED_STORED, "shed-stored") \
+	X(SHED_MOVED, "shed-moved") \
+	X(SHED_SLOT_RENEWED, "shed-slot-renewed") \
 	X(RELAY_READ_AHEAD, "relay-read-ahead") \
 	X(RELAY_SUPPLY_HELD, "relay-supply-held") \
 	X(RELAY_SUPPLY_WRITTEN, "relay-supply-written") \

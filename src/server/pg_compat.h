@@ -1064,6 +1064,10 @@ tk_push_jsonb(TkJsonb * jsonb, JsonbIteratorToken token, JsonbValue *value)
 #define SnapBuildGetOrBuildSnapshot(builder) SnapBuildGetOrBuildSnapshot(builder, InvalidTransactionId)
 #endif
 
+#if PG_VERSION_NUM < 190000
+#define CHECKPOINT_FAST CHECKPOINT_IMMEDIATE
+#endif
+
 /* The old or the new row of a change */
 #if PG_VERSION_NUM >= 170000
 typedef HeapTuple TkTupleBuf;
@@ -1077,6 +1081,27 @@ typedef struct TkRelationFile
 	Oid			tablespace;
 	Oid			number;
 } TkRelationFile;
+
+/* Finds the file of a WAL record's first block.  Returns false if that is of another database. */
+static inline bool
+tk_find_record_file(XLogReaderState *record, TkRelationFile *file)
+{
+#if PG_VERSION_NUM >= 160000
+	RelFileLocator locator;
+
+	XLogRecGetBlockTag(record, 0, &locator, NULL, NULL);
+	file->tablespace = locator.spcOid;
+	file->number = locator.relNumber;
+	return locator.dbOid == MyDatabaseId;
+#else
+	RelFileNode node;
+
+	XLogRecGetBlockTag(record, 0, &node, NULL, NULL);
+	file->tablespace = node.spcNode;
+	file->number = node.relNode;
+	return node.dbNode == MyDatabaseId;
+#endif
+}
 
 /* Returns the file that the change of a row has changed. */
 static inline TkRelationFile

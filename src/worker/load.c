@@ -313,6 +313,31 @@ tk_pipeline_load_for_reading(void)
 	return true;
 }
 
+bool
+tk_pipeline_load_for_shedding(void)
+{
+	TkDefinition *d = tk_definition_by_id(pipeline.entry->pipeline_id);
+	TkState		state;
+
+	if (d == NULL || d->dropping)
+		return false;
+	tk_state_load(d, &state);
+	if (!state.exists || !state.slot_created || XLogRecPtrIsInvalid(state.settled_lsn))
+		return false;
+	pipeline.definition = d;
+	pipeline.name = d->name;
+	pipeline.options = tk_options_of(d);
+	load_state(&state);
+	load_accepted(d, &state);
+	check_publications(d);
+	pipeline.publications = tk_publication_list(d);
+	MemoryContextSwitchTo(pipeline.context);
+	pipeline.takeover = tk_load_takeover(d->pipeline_id);
+	if (!RecoveryInProgress())
+		load_timelines(&pipeline.remembered);
+	return true;
+}
+
 void
 tk_pipeline_load_planned(const TkDefinition *d, const List *tables)
 {

@@ -46,4 +46,10 @@ extern void tk_pipeline_load_planned(const struct TkDefinition *d, const List *t
 /* Sets the longest default checkpoint_interval by the age of the transaction that was decoded last. */
 extern void tk_adapt_interval_to_lag(int64 lag_us);
 
+/*
+ * Loads what a shedder needs, also of a paused or stopped pipeline.  Returns false if the pipeline has no slot of its
+ * own with a known position.  To be called in a transaction.
+ */
+extern bool tk_pipeline_load_for_shedding(void);
+
 #endif							/* TK_LOAD_H */

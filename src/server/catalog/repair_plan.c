@@ -331,6 +331,19 @@ tk_plan_repair(int32 pipeline_id, Oid relid)
 	return make_plan(find_enabled_definition(pipeline_id), relid);
 }
 
+const char *
+tk_find_repair_ban(const TkDefinition *d, Oid relid, bool deletes)
+{
+	Facts		facts = {.d = d,.relid = relid,.entry = tk_load_table_entry(d, relid)};
+	const char *ban;
+
+	facts.topic = tk_topic_of_table(d, relid, facts.entry);
+	(void) choose_warnings(&facts, relid);
+	read_catalog(&facts, relid);
+	ban = find_ban(&facts);
+	return ban != NULL || !deletes ? ban : find_ban_on_deletes(&facts);
+}
+
 uint64
 tk_find_healing_kinds(const TkDefinition *d, Oid relid)
 {

@@ -50,6 +50,9 @@ extern TkRepairPlan tk_plan_repair(int32 pipeline_id, Oid relid);
 /* Returns the kinds of the table's warnings that a repair is expected to settle, unless it has failed too often. */
 extern uint64 tk_find_healing_kinds(const TkDefinition *d, Oid relid);
 
+/* Returns why a repair that a new warning asks for would not be made, or with "deletes" would delete no key; or NULL. */
+extern const char *tk_find_repair_ban(const TkDefinition *d, Oid relid, bool deletes);
+
 /* Is a repair of any table due, under way, or to be repeated?  Also true while the pipeline is paused.  Needs SPI. */
 extern bool tk_has_pending_repair(int32 pipeline_id);
 

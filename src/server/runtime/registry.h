@@ -137,6 +137,28 @@ typedef struct TkSubscriptionWatch
 	TkExplanation why;			/* no cause: no problem concerns the pipeline's tables */
 } TkSubscriptionWatch;
 
+/* How much WAL the pipeline's slot may still keep, and what becomes of it then (wal_room.c) */
+typedef struct TkWalRoom
+{
+	/* The launcher measures these. */
+	bool		is_measured;	/* the pipeline has a slot, and a limit is known */
+	int64		bytes;			/* the server can write so many before the pipeline must give way; may be negative */
+	XLogRecPtr	start;			/* the oldest WAL that the slot keeps */
+	XLogRecPtr	disk_goal;		/* it should keep none before this position; Invalid: the disk has room */
+	XLogRecPtr	limit_goal;		/* likewise for max_slot_wal_keep_size */
+	bool		was_warned;
+	bool		is_ordered;		/* the next process is a shedder */
+
+	/* The last shedder has left these. */
+	int64		shed_us;		/* when it has ended */
+	XLogRecPtr	reach;			/* it could have moved "start" up to here */
+	char		obstacle[TK_REASON_MAX];	/* why not up to the goal; "": it could */
+
+	/* The time that the warnings versions_lost name, as the latest scout has found it; 0: there are none */
+	TimestampTz lost_since;
+	TimestampTz lost_until;
+} TkWalRoom;
+
 typedef struct TkPipelineEntry
 {
 	/*
@@ -178,6 +200,7 @@ typedef struct TkPipelineEntry
 
 	/* For the launcher: how often the retained WAL has doubled since the first warning, plus 1; 0 = no warning */
 	int			wal_warned;
+	TkWalRoom	wal_room;
 
 	/* When the launcher may start a sentry; see sentries.c */
 	int64		sentry_due_us;

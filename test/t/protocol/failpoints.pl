@@ -195,8 +195,9 @@ sub fail_once
 }
 
 # A repair of markers needs an offline partition, so brokers/offline_partition.pl fails there. kafka.repair() needs a damaged
-# topic, so verify/repair_faults.pl loops over its fail-points. verify/repairer.pl has that of a verification.
-my @points = grep { $_ ne 'amid-repair' && !/^(?:mend|verify|relay|topic)-/ }
+# topic, so verify/repair_faults.pl loops over its fail-points. verify/repairer.pl has that of a verification,
+# and pipelines/giving_way.pl those of a shedder.
+my @points = grep { $_ ne 'amid-repair' && !/^(?:mend|verify|relay|shed|topic)-/ }
   split /\n/, query($node, 'SELECT kafka.failpoints()');
 cmp_ok(scalar @points, '>=', 12, 'the library is built with fail-points');
 my @actions = qw(error exit kill);
