@@ -16,6 +16,7 @@
 #include "decode/plugin.h"
 #include "relay/supervisor.h"
 #include "relay/supply/scans.h"
+#include "server/catalog/unlisted.h"
 #include "server/failpoint.h"
 #include "server/pg_compat.h"
 #include "server/runtime/launcher.h"
@@ -57,6 +58,7 @@ _PG_init(void)
 	tk_define_pgoutput_setting();
 	tk_launcher_init();
 	tk_hooks_init();
+	tk_unlisted_init();
 	tk_relay_init();
 	tk_source_scans_init();
 	EmitWarningsOnPlaceholders("transactional_kafka");

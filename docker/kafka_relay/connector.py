@@ -83,6 +83,12 @@ def choose_resource(resources: list[yaml.Node], origin: str, pipeline: str) -> y
     return (named or connectors)[0]
 
 
+def list_publications(text: str) -> list[str]:
+    """Returns the values of publication.name in any format. A translation needs the relay, and so comes too late."""
+    settings = re.sub(r"(?m)^\s*[#!].*", "", text)
+    return re.findall(r"""(?i)publication[._]name["']?[ \t:=]+["']?([^\s"',}]+)""", settings)
+
+
 def convert_connector(text: str, origin: str, pipeline: str = "") -> str:
     """origin: names the text in errors, such as "shop.yaml". pipeline: chooses among several connectors"""
     if text.lstrip().startswith(("{", "[", "/")) or not YAML_LINE.search(text):

@@ -18,6 +18,9 @@ from .volume import has_access
 # A plan shows these options of a new relay also if they have their defaults.
 ALWAYS_SHOWN = "store", "confirm", "adopt"
 
+# Only create_relay() takes these options.
+OF_CREATION = "adopt", "allow_publications"
+
 READ_ONLY = "25006"
 
 READ_RELAY = """
@@ -95,8 +98,8 @@ class RelayStep:
         if self.keeps_address or conninfo_to_dict(self.conninfo) == conninfo_to_dict(self.present_conninfo or ""):
             self.conninfo = self.present_conninfo
 
-        # Only create_relay() takes "adopt". A takeover outlasts the setting "connector".
-        self.options = omit(self.wanted.options, ["adopt"])
+        # A takeover outlasts the setting "connector".
+        self.options = omit(self.wanted.options, OF_CREATION)
         if any(each.get(CONNECTOR) for each in [self.memory, *self.memory.get("pipelines", {}).values()]):
             self.options = OF_TAKEOVER | self.options
 
@@ -142,7 +145,7 @@ class RelayStep:
         if not self.row:
             return []
         wanted = omit(make_resets(self.row["options"]) | defaults.OF_RELAY | self.options,
-                      ["adopt", *self.find_changes(), *self.find_old_defaults()])
+                      [*OF_CREATION, *self.find_changes(), *self.find_old_defaults()])
         return ["url"] * self.keeps_address + [f"{key}: {show(self.present.get(key))}" for key, value in wanted.items()
                                                if value != self.present.get(key)]
 

@@ -9,11 +9,11 @@ from typing import TypeVar
 from urllib.parse import quote
 
 from . import variables
-from .connector import convert_tree
+from .connector import convert_tree, list_publications
 from .document import Node, put, read_document
 from .java_client import Translator
 from .jdbc import JDBC_PREFIX, convert_jdbc_url
-from .options import Options, drop_nulls, qualify_tables
+from .options import Options, as_list, drop_nulls, qualify_tables
 from .problems import Problem, Problems, list_likely, raise_all, refuse_key
 from .properties import parse_properties
 
@@ -170,6 +170,12 @@ def read_connector(node: Node | None) -> str:
     if node.folder and isinstance(node.value, str):
         return node.read_file("connector", node.folder / node.to_text("connector"))
     return node.to_text("connector")
+
+
+def allow_publications_of(pipelines: list[Pipeline], relay: Relay) -> None:
+    """A connector's own publication has no subscriber that the relay's tables could stop."""
+    if names := [name for each in pipelines for name in list_publications(each.connector)]:
+        relay.options["allow_publications"] = [*as_list(relay.options.get("allow_publications")), *names]
 
 
 def read_version(node: Node | None) -> str:
@@ -332,4 +338,5 @@ class Inputs:
             raise Problems(problems)
         if any(each.connector for each in pipelines):
             relay.options = OF_TAKEOVER | relay.options
+        allow_publications_of(pipelines, relay)
         return Settings(name_origin(), url, access, relay, kafka, pipelines, codes)

@@ -19,6 +19,7 @@
 #include "relay/entry.h"
 #include "relay/readiness.h"
 #include "relay/source.h"
+#include "relay/subscribers.h"
 #include "relay/supervisor.h"
 #include "relay/upgrade.h"
 #include "relay/waits.h"
@@ -246,6 +247,23 @@ take_login(TkRelay *relay, const char *given)
 	return tk_text_at(parts, 0, 0);
 }
 
+/* Returns the other options.  Only a new relay looks at this one, so it isn't stored. */
+static const char *
+take_publications(TkRelay *relay, const char *given)
+{
+	TkTextRows	parts = tk_relay_query("SELECT $1::jsonb - 'allow_publications', nullif(a, 'null'), "
+									   "a <> 'null' AND a @? '$[*] ? (@.type() != \"string\")' "
+									   "FROM jsonb_extract_path($1::jsonb, 'allow_publications') a", TK_ARGS(given));
+
+	if (tk_bool_at(parts, 0, 2))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid value for option \"%s\" of a relay", "allow_publications"),
+				 errhint("Write the name of a publication, or an array of such names.")));
+	relay->allowed_publications = tk_text_at(parts, 0, 1);
+	return tk_text_at(parts, 0, 0);
+}
+
 /* Sets the options that only the relay knows, and returns the other options.  A null stands for the default. */
 static const char *
 take_own_options(TkRelay *relay, const char *given)
@@ -254,7 +272,8 @@ take_own_options(TkRelay *relay, const char *given)
 										"FROM jsonb_each($2::jsonb) WHERE $1::jsonb -> key = 'null'",
 										TK_ARGS(given, TK_RELAY_OWN_DEFAULTS));
 
-	return take_login(relay, take_handover(relay, take_store(relay, tk_text_at(filled, 0, 0))));
+	given = take_publications(relay, tk_text_at(filled, 0, 0));
+	return take_login(relay, take_handover(relay, take_store(relay, given)));
 }
 
 static const char *
@@ -277,8 +296,8 @@ change_options(TkRelay *relay, const char *given)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("invalid options of a relay: %s", given),
-				 errhint("Besides \"store\", \"confirm\", \"adopt\" and \"login\" there are these options, "
-						 "each true or false, with their defaults: %s", TK_RELAY_DEFAULT_OPTIONS)));
+				 errhint("Besides \"store\", \"confirm\", \"adopt\", \"allow_publications\" and \"login\" there "
+						 "are these options, each true or false, with their defaults: %s", TK_RELAY_DEFAULT_OPTIONS)));
 	relay->options = tk_text_at(tk_relay_query("SELECT $1::jsonb || jsonb_strip_nulls($2::jsonb || $3::jsonb)",
 											   TK_ARGS(TK_RELAY_DEFAULT_OPTIONS, relay->options, given)), 0, 0);
 	relay->old_defaults = tk_text_at(tk_relay_query("SELECT $1::jsonb - ARRAY(SELECT jsonb_object_keys($2::jsonb))",
@@ -676,7 +695,7 @@ tk_prepare_source_sql(PG_FUNCTION_ARGS)
 		relay->role = tk_required_name(fcinfo, 1, "role");
 	change_patterns(relay, get_text(fcinfo, 2), get_text(fcinfo, 3));
 	change_options(relay, get_options(fcinfo, 4));
-	PG_RETURN_TEXT_P(cstring_to_text(tk_make_source_script(relay)));
+	PG_RETURN_TEXT_P(cstring_to_text(tk_make_source_script(relay, tk_make_subscribers_guard(relay))));
 }
 
 /* SQL: kafka.clean_source_sql(relay name) returns text */

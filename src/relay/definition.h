@@ -39,6 +39,7 @@ typedef struct TkRelay
 	bool		awaits_heirs;	/* ... and its stream must not begin yet */
 	const char *given;			/* in create_relay(): the options of the call */
 	const char *inherited;		/* ... and all old defaults of the lost relay that the call doesn't name */
+	const char *allowed_publications;	/* ... and the option allow_publications as JSON, or NULL */
 	XLogRecPtr	backlog_end;
 	bool		is_released;	/* it has no stream while its source is upgraded */
 	Oid			subscription;	/* Invalid: somebody has dropped it */

@@ -13,6 +13,7 @@
 #include "relay/readiness.h"
 #include "relay/releases.h"
 #include "relay/source.h"
+#include "relay/subscribers.h"
 #include "server/subtransaction.h"
 #include "sql/check/pattern_review.h"
 
@@ -55,18 +56,6 @@ PG_FUNCTION_INFO_V1(tk_relay_list_source);
 	"format('If that role is the administrator, run GRANT CREATE ON DATABASE %I TO %I.', current_database(), " \
 	"current_user))" \
 	") c (lacks, reason, hint) WHERE lacks"
-
-/*
- * A publication FOR ALL TABLES gets the relay's tables too, and a subscription stops at a table that it lacks.  Its
- * walsender has the name of its slot, unlike that of a connector.
- */
-#define FIND_PUBLISHED_ALL \
-	"SELECT pubname, (SELECT min(slot_name) FROM pg_replication_slots s " \
-	"JOIN pg_stat_replication w ON w.pid = s.active_pid AND w.application_name = s.slot_name " \
-	"WHERE s.database = current_database() AND s.plugin = 'pgoutput' AND s.slot_name !~ '^kafka_relay_') " \
-	"FROM pg_publication WHERE puballtables ORDER BY 1"
-#define CREATE_AT_SUBSCRIBER "CREATE SCHEMA kafka_relay_NAME; CREATE TABLE kafka_relay_NAME.message (body jsonb); " \
-	"CREATE TABLE kafka_relay_NAME.heartbeat (relay uuid, number bigint);"
 
 /*
  * Each row is a reason why the slot would not survive a failover.  A standby shows by its slot or by its walsender, and
@@ -262,25 +251,6 @@ check_name_is_free(TkSource *source, TkRelay *relay)
 }
 
 static void
-check_other_subscribers(TkSource *source, const TkRelay *relay)
-{
-	TkTextRows	found = tk_source_query(source, FIND_PUBLISHED_ALL, TK_NO_ARGS);
-	const char *subscription = tk_text_at(found, 0, 1);
-
-	if (found.nrows > 0)
-		ereport(subscription != NULL ? ERROR : WARNING,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("publication \"%s\" at the source is FOR ALL TABLES, and so gets the two tables of relay "
-						"\"%s\"",
-						tk_text_at(found, 0, 0), relay->name),
-				 subscription != NULL ? errdetail("Subscription \"%s\" may stop at their first row.", subscription) :
-				 errdetail("A connector sends them unless it excludes their schema, and a subscription stops."),
-				 errhint("%sOn each subscriber of this publication, run: %s",
-						 subscription != NULL ? "Disable that subscription until the relay is created. " : "",
-						 tk_fill_in_prefix(relay, CREATE_AT_SUBSCRIBER))));
-}
-
-static void
 warn_of_risks(TkSource *source, const TkRelay *relay)
 {
 	TkTextRows	risks = tk_source_query(source, FIND_FAILOVER_RISKS, TK_NO_ARGS);
@@ -377,7 +347,7 @@ tk_check_source(TkRelay *relay)
 	if (is_prepared && is_limited)
 		tk_require_prepared_source(trial.source, relay, user);
 	if (!relay->adopts)
-		check_other_subscribers(trial.source, relay);
+		tk_check_other_subscribers(trial.source, relay);
 	tk_review_relay_patterns(trial.source, relay, true, true);
 	if (lacks.nrows == 0)
 		warn_of_risks(trial.source, relay);

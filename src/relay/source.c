@@ -338,9 +338,9 @@ make_script(const TkRelay *relay, const char *role, const char *calls)
 }
 
 char *
-tk_make_source_script(const TkRelay *relay)
+tk_make_source_script(const TkRelay *relay, const char *guard)
 {
-	return make_script(relay, relay->role, TK_ENABLE_TRIGGERS "\n");
+	return make_script(relay, relay->role, psprintf("%s" TK_ENABLE_TRIGGERS "\n", guard));
 }
 
 const char *

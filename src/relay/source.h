@@ -70,8 +70,11 @@ extern void tk_raise_outdated_source(const TkRelay *relay, const char *failure);
 /* Returns the session's role, unless that role may install the objects itself. */
 extern const char *tk_find_limited_role(TkSource *source, const TkRelay *relay);
 
-/* Returns the script with which the administrator prepares the source for relay->role, and a hint that asks for it. */
-extern char *tk_make_source_script(const TkRelay *relay);
+/*
+ * Returns the script with which the administrator prepares the source for relay->role, and a hint that asks for it.
+ * guard: statements that may refuse the source before the script commits.
+ */
+extern char *tk_make_source_script(const TkRelay *relay, const char *guard);
 extern char *tk_propose_script(const TkRelay *relay, const char *role);
 
 /* Returns the hint for older objects. */

@@ -42,6 +42,7 @@
 #include "server/runtime/permit.h"
 #include "server/runtime/process.h"
 #include "server/runtime/slot.h"
+#include "worker/fastest_standby.h"
 #include "worker/keeper.h"
 
 /* How often the process looks for a new safe position, and for the promotion */
@@ -157,10 +158,12 @@ create_slot(const char *name)
 {
 	show(TK_STATE_STARTING, "creates its replication slot on this standby, which waits for transactions on the primary",
 		 TK_BECAUSE(STANDBY_STARTING));
-	if (tk_slot_begin(name, is_keeper))
-		ereport(LOG,
-				(errmsg("pipeline \"%s\" has a replication slot on this standby at " TK_LSN,
-						NameStr(tk_pipeline->entry->name), LSN_FORMAT_ARGS(tk_slot_confirmed()))));
+	if (!tk_slot_begin(name, is_keeper))
+		return;
+	tk_announce_kept_slot();
+	ereport(LOG,
+			(errmsg("pipeline \"%s\" has a replication slot on this standby at " TK_LSN,
+					NameStr(tk_pipeline->entry->name), LSN_FORMAT_ARGS(tk_slot_confirmed()))));
 }
 
 /*
@@ -271,6 +274,7 @@ tk_keep_slot(void)
 	if (!RecoveryInProgress())
 		return true;
 	tk_pin_setting("lock_timeout", KEEPER_LOCK_TIMEOUT);
+	tk_forget_standbys();
 	keep();
 	tk_slot_stop_following();
 	if (RecoveryInProgress())

@@ -3,9 +3,9 @@
  *	  What a pipeline does for standbys: the option standby_confirms, and help for new ones.
  *
  * A failover to an asynchronous standby loses the newest transactions.  If Kafka has
- * them, they can't be taken back, and the pipeline stops as diverged.  With the option
- * the WAL is read only as far as n standbys have flushed it.  The standby that has the most is
- * the one to be promoted, and it has all that any of them has confirmed.  Sessions don't
+ * them, they can't be taken back, and the pipeline stops as diverged.  So the WAL is read only as
+ * far as the fastest standby has flushed it (fastest_standby.c), or with the option as far as n standbys have.  The
+ * standby that has the most is the one to be promoted, and it has all that any of them has confirmed.  Sessions don't
  * wait for that, as they do for synchronous standbys.
  *
  * A new standby creates its slot at a RUNNING_XACTS record, and can use it when
@@ -25,6 +25,7 @@
 #include "server/pg_compat.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/registry.h"
+#include "worker/fastest_standby.h"
 #include "worker/standbys.h"
 #include "worker/trouble.h"
 
@@ -108,10 +109,10 @@ show_wait(StandbyRule rule)
 						 TK_BECAUSE(AWAITS_STANDBYS, CORRECT_SETTING));
 			break;
 		case RULE_CONFIRMS:
-			(void) find_confirmed(n, &connected);
+			(void) find_confirmed(Max(n, 1), &connected);
 			snprintf(reason, sizeof(reason),
-					 "waits until %d standbys have the newest WAL (option standby_confirms); %d are connected",
-					 n, connected);
+					 "waits until %s the newest WAL (option standby_confirms); %d are connected",
+					 n < 0 ? "a standby has" : psprintf("%d standbys have", n), connected);
 			tk_show_wait(reason, TK_BECAUSE(AWAITS_STANDBY_CONFIRMS));
 			break;
 		case RULE_SLOTS:
@@ -142,7 +143,7 @@ report_wait(StandbyRule rule, XLogRecPtr limit)
 }
 
 /*
- * Returns the part of the WAL below "limit" that n standbys have flushed.
+ * Returns the part of the WAL below "limit" that n standbys have flushed.  n is -1 if the option isn't set.
  */
 static XLogRecPtr
 confirmed_limit(XLogRecPtr limit, int n)
@@ -152,9 +153,9 @@ confirmed_limit(XLogRecPtr limit, int n)
 
 	if (n == 0)
 		return limit;
-	if (reached < limit)
+	if (n < 0 || reached < limit)
 	{
-		XLogRecPtr	confirmed = find_confirmed(n, &connected);
+		XLogRecPtr	confirmed = n < 0 ? tk_limit_to_fastest_standby(limit) : find_confirmed(n, &connected);
 
 		reached = Max(reached, confirmed);
 	}

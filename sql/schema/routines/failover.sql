@@ -52,10 +52,11 @@ BEGIN ATOMIC
 	UNION ALL
 	SELECT NULL, s.name, 'the standby has no replication slot of a pipeline, or its hot_standby_feedback is off',
 		'Call kafka.check_failover() there.'
-	FROM server, standby s WHERE NOT is_standby AND s.slot_name IS NOT NULL AND s.catalog_xmin IS NULL
+	FROM server, standby s WHERE NOT is_standby AND s.catalog_xmin IS NULL
+		AND (s.slot_name IS NOT NULL OR s.backend_xmin IS NULL)
 	UNION ALL
-	SELECT NULL, s.name, 'the standby has no replication slot here, so a pipeline that is paused or waits for Kafka '
-		'holds up VACUUM, for all tables',
+	SELECT NULL, s.name, 'the standby has no replication slot here, so pipelines may not wait for it, and one that is '
+		'paused or waits for Kafka holds up VACUUM, for all tables',
 		'Call pg_create_physical_replication_slot() here, and set primary_slot_name there.'
 	FROM server, standby s WHERE NOT is_standby AND s.slot_name IS NULL AND s.backend_xmin IS NOT NULL
 	UNION ALL
@@ -67,10 +68,10 @@ BEGIN ATOMIC
 	UNION ALL
 	SELECT p.pipeline, s.name, 'Kafka may get transactions that this asynchronous standby lacks, and then the pipeline '
 		'stops after a failover',
-		'Set the pipeline''s option standby_confirms to 1.'
+		'Reset the pipeline''s option standby_confirms.'
 	FROM server, standby s, kafka.pipelines p
 	WHERE NOT is_standby AND s.sync_state NOT IN ('sync', 'quorum')
-		AND coalesce(p.options ->> 'standby_confirms', '0') = '0'
+		AND p.options ->> 'standby_confirms' = '0'
 		AND (s.slot_name = ANY (awaited_slots)) IS NOT TRUE;
 END;
 COMMENT ON FUNCTION kafka.check_failover() IS

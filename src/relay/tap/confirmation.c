@@ -29,13 +29,15 @@
 #include "server/runtime/clock.h"
 #include "worker/standbys.h"
 
-/* Returns the highest option standby_confirms, or -1 if there is no pipeline. */
+#define NO_PIPELINE (-2)
+
+/* Returns the strictest option standby_confirms.  Its default, -1, is stricter than 0. */
 static int
 read_options(bool *confirms_kafka)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	bool		commits = !IsTransactionState() && !in_remote_transaction;
-	int			standbys = -1;
+	int			standbys = NO_PIPELINE;
 	Privileged	saved;
 	ListCell   *lc;
 
@@ -43,7 +45,12 @@ read_options(bool *confirms_kafka)
 	tk_begin_section(&saved);
 	*confirms_kafka = tk_confirms_kafka();
 	foreach(lc, tk_all_definitions())
-		standbys = Max(standbys, tk_options_of(lfirst(lc))->standby_confirms);
+	{
+		int			confirms = tk_options_of(lfirst(lc))->standby_confirms;
+
+		if (standbys == NO_PIPELINE || standbys == 0 || (confirms != 0 && confirms > standbys))
+			standbys = confirms;
+	}
 	tk_end_section(&saved);
 	if (commits)
 		CommitTransactionCommand();
@@ -61,7 +68,7 @@ limit_to_standbys(XLogRecPtr durable, int standbys)
 	static TkAppliedPosition awaited;
 	static XLogRecPtr reached = InvalidXLogRecPtr;
 	TkAppliedPosition present = {durable, tk_flush_position(NULL)};
-	XLogRecPtr	limit = standbys < 0 ? present.own : tk_find_standbys_position(standbys);
+	XLogRecPtr	limit = standbys == NO_PIPELINE ? present.own : tk_find_standbys_position(standbys);
 
 	if (limit >= awaited.own || reached == awaited.at_source)
 	{

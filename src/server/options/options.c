@@ -137,7 +137,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"undeliverable", OPTION_WORD, PIPELINE(undeliverable), TK_UNDELIVERABLE_FAIL,
 	{{"fail", TK_UNDELIVERABLE_FAIL}, {"dead_letter", TK_UNDELIVERABLE_DEAD_LETTER}}},
 	{"cut_large_values", OPTION_BOOL, PIPELINE(cut_large_values), false},
-	{"standby_confirms", OPTION_INT, PIPELINE(standby_confirms), 0, RANGE(0, 100)},
+	{"standby_confirms", OPTION_INT, PIPELINE(standby_confirms), -1, RANGE(0, 100)},
 	{"snapshot", OPTION_WORD, PIPELINE(snapshot), true, {{"initial", true}, {"none", false}}},
 	{"snapshot_metadata", OPTION_BOOL, PIPELINE(snapshot_metadata), false},
 	{"resend_history", OPTION_BOOL, PIPELINE(resend_history), false},

@@ -129,7 +129,7 @@ typedef struct TkPipelineOptions
 	TkRenames	renames;		/* likewise */
 	TkUndeliverable undeliverable;
 	bool		cut_large_values;	/* a record that is too large gets placeholders for its largest values */
-	int			standby_confirms;	/* only WAL that so many standbys have flushed is sent */
+	int			standby_confirms;	/* so many standbys must have the WAL that is sent; -1: the fastest one */
 	bool		snapshot;		/* existing rows are copied */
 	bool		snapshot_metadata;	/* a record tells of each snapshot's end */
 	int			watermark_interval; /* ms; 0: no watermarks */

@@ -252,7 +252,8 @@ advise_on_standbys(const TkPlannedPipeline *pipeline)
 	if (slotless != NIL)
 		advice = list_concat(advice,
 							 make_advice("standbys",
-										 psprintf("these have no replication slot, so with their hot_standby_feedback "
+										 psprintf("these have no replication slot, so by default Kafka may get "
+												  "transactions that they lack, and with their hot_standby_feedback "
 												  "a pipeline that waits holds up VACUUM: %s",
 												  tk_join_first_names(slotless)),
 										 "For each, SELECT pg_create_physical_replication_slot('<slot>') here, "
@@ -262,39 +263,13 @@ advise_on_standbys(const TkPlannedPipeline *pipeline)
 							 make_advice("standbys",
 										 psprintf("these are asynchronous, so Kafka may get transactions that are lost "
 												  "in a failover: %s", tk_join_first_names(asynchronous)),
-										 tk_propose_option(pipeline, InvalidOid, "standby_confirms", "1")));
+										 tk_propose_option(pipeline, InvalidOid, "standby_confirms", "null")));
 	return advice;
-}
-
-/* From PostgreSQL 19 on, such a publication has rows in pg_publication_rel if somebody has excepted tables. */
-static List *
-advise_on_subscribers(const char *own_publication)
-{
-	static TkStatement statement = {
-		"SELECT p.pubname FROM pg_catalog.pg_publication p WHERE p.puballtables "
-		"AND NOT EXISTS (SELECT FROM pg_catalog.pg_publication_rel r WHERE r.prpubid = p.oid) ORDER BY 1", 0, {0}, NULL
-	};
-	List	   *publications = tk_fetch_names(&statement);
-	ListCell   *lc;
-
-	foreach(lc, publications)
-	{
-		if (own_publication != NULL && strcmp(lfirst(lc), own_publication) == 0)
-			publications = foreach_delete_current(publications, lc);
-	}
-	if (publications == NIL)
-		return NIL;
-	return make_advice("subscribers",
-					   psprintf("publications FOR ALL TABLES list the tables of the schema kafka, "
-								"which subscriptions can't copy: %s", tk_join_first_names(publications)),
-					   "If a subscription uses one of them, give it a publication of your own tables: "
-					   "ALTER SUBSCRIPTION <subscription> SET PUBLICATION <publication>.");
 }
 
 List *
 tk_advise_on_server(const TkPlannedPipeline *pipeline)
 {
-	const TkDefinition *d = pipeline->keeps_tables ? pipeline->existing : &pipeline->d;
 	List	   *advice;
 
 	/* USAGE on a foreign server is no reason to learn about the disk and the standbys. */
@@ -303,8 +278,7 @@ tk_advise_on_server(const TkPlannedPipeline *pipeline)
 	advice = advise_on_disk();
 	advice = list_concat(advice, advise_on_owner(&pipeline->d));
 	advice = list_concat(advice, advise_on_hosts(pipeline));
-	advice = list_concat(advice, advise_on_standbys(pipeline));
-	return list_concat(advice, advise_on_subscribers(d->publication));
+	return list_concat(advice, advise_on_standbys(pipeline));
 }
 
 /* ----------------------------------------------------------------

@@ -4,11 +4,8 @@
  *
  *	CREATE PUBLICATION everything FOR ALL TABLES;
  *
- * A subscriber needs each table that pg_get_publication_tables() lists.  Here these are all logged tables that initdb
- * has not made, including ours.  That function has no hook, and our tables must be logged to reach standbys.  So only
- * the publication's owner can leave them out, by EXCEPT from PostgreSQL 19 on.
- *
- * A subscriber that has the extension has these tables too, but with rows of its own, so their initial copy fails.
+ * Subscribers don't learn of our tables (server/catalog/unlisted.c).  But from PostgreSQL 19 on the changes of these
+ * tables can't be hidden (server/catalog/schema.c), and only the publication's owner can leave them out, by EXCEPT.
  */
 #include "postgres.h"
 
@@ -47,13 +44,12 @@ has_own_table(Oid publication, bool all_tables)
 static void
 warn_of_publication(Oid publication, const char *name, bool all_tables)
 {
-	if (!has_own_table(publication, all_tables))
+	if (TK_CAN_HIDE_TABLES || !has_own_table(publication, all_tables))
 		return;
 	ereport(WARNING,
 			(errmsg("publication \"%s\" includes the tables of extension transactional_kafka", name),
-			 errdetail("At a subscriber without the extension, CREATE SUBSCRIPTION and REFRESH PUBLICATION fail. "
-					   "At one with the extension, the initial copy adds rows to its own tables, or fails again and "
-					   "again while a slot retains WAL. Pipelines can use the publication."),
+			 errdetail("A subscriber without the extension stops at their first change. Pipelines can use the "
+					   "publication."),
 			 all_tables && TK_PUBLICATIONS_EXCEPT ?
 			 errhint("For subscribers, name the tables of schema kafka in the publication's EXCEPT clause.") :
 			 errhint("For subscribers, use a publication that names only your own tables or schemas.")));

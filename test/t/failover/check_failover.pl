@@ -45,8 +45,7 @@ $standby->start;
 
 my $feedback = 'hot_standby_feedback is off on this standby, so .*';
 finds($standby, "$feedback\nthe library is not preloaded on this standby", 'a standby without any setting');
-finds($primary, 'checked: standby: Kafka may get transactions that this asynchronous standby lacks, .*'
-	  . "\nstandby: the standby has no replication slot of a pipeline, or its hot_standby_feedback is off", 'what the primary sees of it');
+finds($primary, 'standby: the standby has no replication slot of a pipeline, or its hot_standby_feedback is off', 'what the primary sees of it');
 
 restart_with(shared_preload_libraries => 'transactional_kafka', hot_standby_feedback => 'on', wal_level => 'replica');
 finds($standby, 'checked: .*wal_level.*', 'wal_level') if query($primary, 'SHOW server_version_num') < 190000;
@@ -58,8 +57,10 @@ finds($standby, 'checked: all replication slots are in use', 'max_replication_sl
 restart_with(max_replication_slots => 10);
 finds($standby, '', 'nothing is left on the standby');
 is(state($standby, 'checked'), 'standby', 'which keeps the slot');
-query($primary, q(SELECT kafka.alter_pipeline('checked', '{"standby_confirms": 1}')));
 finds($primary, '', 'nor on the primary');
+query($primary, q(SELECT kafka.alter_pipeline('checked', '{"standby_confirms": 0}')));
+finds($primary, 'checked: standby: Kafka may get transactions that this asynchronous standby lacks, .*', 'a pipeline that does not wait');
+query($primary, q(SELECT kafka.alter_pipeline('checked', '{"standby_confirms": null}')));
 
 restart_with(primary_slot_name => '');
 finds($standby, 'this standby has no replication slot on the server that it streams from, so .* holds up VACUUM there, for all tables', 'feedback without a slot');

@@ -1,6 +1,6 @@
 # A failover to an asynchronous standby at each step of a checkpoint, and at random moments: under load, after DDL and
-# VACUUM of the catalogs, and with open transactions. With the option standby_confirms the pipeline always goes on by
-# itself, and each version of a row is in Kafka once.
+# VACUUM of the catalogs, and with open transactions. With default options the pipeline always goes on by itself,
+# and each version of a row is in Kafka once.
 #
 # TK_FAILOVERS is the number of failovers; "make failovers" has enough for all cases. TK_SEED repeats the choices.
 use strict;
@@ -21,13 +21,14 @@ create_server($primary);
 my $tables = CopiedTables->new($primary, 'steps', rows => by_tier(500, 2000));
 create_pipeline($primary, 'steps', tables => [ 'steps_k', 'steps_n' ], options => { snapshot => 'initial' });
 
-# Returns when a failover to the new standby is safe. From version 16 on that needs hot_standby_feedback.
+# Prepares a standby as the manual says, and returns when a failover to it is safe.
 sub add_standby
 {
 	my ($name) = @_;
-	my $feedback = $primary->pg_version < 16 && rand() < 0.5 ? 'off' : 'on';
 
-	$standby = new_standby($primary, $name, 'steps', "hot_standby_feedback = $feedback");
+	query($primary, "SELECT pg_create_physical_replication_slot('$name')");
+	$standby = new_standby($primary, $name, 'steps', "primary_slot_name = '$name'");
+	wait_until { query($primary, 'SELECT count(*) FROM kafka.check_failover()') eq '0' } 'the primary to know that';
 	return;
 }
 
@@ -97,7 +98,6 @@ cmp_ok(scalar @steps, '>=', 14, 'the library lists the steps of a checkpoint');
 my @cases = shuffle((map { ([ 'kill -9', $_ ], [ 'fast stop', $_ ]) } @steps), (['kill -9']) x 36, (['fast stop']) x 6);
 
 add_standby('node1');
-query($primary, q(SELECT kafka.alter_pipeline('steps', '{"standby_confirms": 1}')));
 settle($primary, 'steps');
 foreach my $round (1 .. $ENV{TK_FAILOVERS} || by_tier(1, 2))
 {

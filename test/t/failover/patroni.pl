@@ -50,6 +50,7 @@ sub await_standbys
 		wait_until { (eval { query($node, 'SELECT count(*) FROM kafka.check_failover()') } // '') eq '0' } 'server ' . $node->name . ' as a standby';
 		is(state($node, 'patroni'), 'standby', 'server ' . $node->name . ' keeps the slot');
 	}
+	wait_until { query($leader, 'SELECT count(*) FROM kafka.check_failover()') eq '0' } 'the leader to know that';
 	return;
 }
 
@@ -136,7 +137,6 @@ foreach my $round (1 .. 3)
 	};
 }
 
-set_option(standby_confirms => 1);
 foreach my $round (1 .. 3)
 {
 	subtest "the leader is killed under load, $round" => sub {
@@ -174,11 +174,11 @@ sub fail_over
 	return;
 }
 
-subtest 'standbys that lack the last row: with standby_confirms Kafka lacks it, too' => sub {
+subtest 'standbys that lack the last row: Kafka lacks it, too' => sub {
 	my $old = $leader;
 
 	lose_row(1000000);
-	wait_until { pipeline_field($leader, 'patroni', 'reason') =~ /^waits until 1 standbys have the newest WAL/ } 'the pipeline to wait';
+	wait_until { pipeline_field($leader, 'patroni', 'reason') =~ /^waits until a standby has the newest WAL/ } 'the pipeline to wait';
 	fail_over();
 	wait_for_state($leader, 'patroni', 'running');
 	is(query($leader, 'SELECT count(*) FROM pa_n WHERE id = 1000000'), '0', 'the new leader lacks it');
@@ -186,7 +186,7 @@ subtest 'standbys that lack the last row: with standby_confirms Kafka lacks it, 
 	$tables->check('patroni', broker => $kafka->address);
 };
 
-subtest 'without it the pipeline stops and says so' => sub {
+subtest 'with standby_confirms 0 the pipeline stops and says so' => sub {
 	set_option(standby_confirms => 0);
 	lose_row(1000001);
 	all_sent($leader, 'patroni');

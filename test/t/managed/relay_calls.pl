@@ -82,14 +82,17 @@ query($source, q(SELECT pg_create_logical_replication_slot('theirs', 'pgoutput')
 query($source, "CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE u (id int); CREATE SUBSCRIPTION theirs CONNECTION "
 	  . quote($address) . ' PUBLICATION everything WITH (create_slot = false, copy_data = false)',
 		database => 'subscriber');
-wait_until { query($source, 'SELECT active FROM pg_replication_slots') eq 't' } 'the subscriber';
-my ($tables) = try_sql($relay, "$create)") =~ /ERROR: .*FOR ALL TABLES.*run: (.*)/s;
-ok($tables, 'a relay that would stop a subscriber of all tables is refused');
-query($source, "$tables ALTER SUBSCRIPTION theirs DISABLE", database => 'subscriber');
-wait_until { query($source, 'SELECT active FROM pg_replication_slots') eq 'f' } 'the subscriber to stop';
+my ($allowed, $tables) = try_sql($relay, "$create)") =~ /ERROR: .*FOR ALL TABLES.*the option (".*?\]).*run: (.*)/s;
+is($allowed, '"allow_publications": ["everything"]', 'a relay that could stop a subscriber of all tables is refused');
+like(try_sql($source, query($relay, q(SELECT kafka.prepare_source_sql('rc', current_user)))),
+	qr/ERROR:  publication "everything" at the source is FOR ALL TABLES/, '... and so is the script of its administrator');
+is(query($source, q(SELECT to_regnamespace('kafka_relay_rc'))), '', '... which leaves nothing');
+like(try_sql($relay, qq($create, options => '{"allow_publications": true}'))), qr/invalid value.*allow_publications/,
+	'the option takes only names');
+query($source, $tables, database => 'subscriber');
 
-create_storing_relay($relay, 'rc', $source, q(include => 'PUBLIC\..*', exclude => 'public\.u'));
-query($source, 'ALTER SUBSCRIPTION theirs ENABLE', database => 'subscriber');
+create_relay($relay, 'rc', $source, q(include => 'PUBLIC\..*', exclude => 'public\.u')
+	  . store_argument() =~ s/\{/{$allowed, /r);
 query($source, 'INSERT INTO t VALUES (3)');
 ok(wait_until(sub { query($source, 'TABLE t', database => 'subscriber') eq '3' }, 'the row'),
 	'... and the hint keeps it running');

@@ -13,6 +13,7 @@ use PostgreSQL::Test::Utils;
 my $node = new_node('main');
 my $subscriber = new_node('subscriber');
 my $rows = 0;
+my $hides = query($node, 'SHOW server_version_num') < 190000;
 my $refusal = qr/ERROR:  logical replication target relation/;
 
 # Inserts and changes rows of t, each in a transaction of its own.
@@ -63,22 +64,23 @@ sub warned_of
 }
 
 is(warned_of('CREATE PUBLICATION early FOR ALL TABLES; CREATE PUBLICATION empty'), '', 'no warning without the extension');
-is(warned_of('CREATE EXTENSION transactional_kafka'), 'early', 'CREATE EXTENSION warns of a publication FOR ALL TABLES');
-is(warned_of('CREATE PUBLICATION late FOR ALL TABLES; CREATE PUBLICATION other'), 'late', 'and so does CREATE PUBLICATION');
-is(warned_of('CREATE PUBLICATION named FOR TABLE kafka.produce_key; DROP PUBLICATION named'), 'named',
+is(warned_of('CREATE EXTENSION transactional_kafka'), $hides ? '' : 'early',
+	'CREATE EXTENSION warns of a publication FOR ALL TABLES only if its changes cannot be hidden');
+is(warned_of('CREATE PUBLICATION late FOR ALL TABLES; CREATE PUBLICATION other'), $hides ? '' : 'late', 'and so does CREATE PUBLICATION');
+is(warned_of('CREATE PUBLICATION named FOR TABLE kafka.produce_key; DROP PUBLICATION named'), $hides ? '' : 'named',
 	'also of one that names a table of ours');
-is(warned_of('ALTER PUBLICATION other ADD TABLE kafka.pipeline'), 'other', 'and so does ALTER PUBLICATION');
+is(warned_of('ALTER PUBLICATION other ADD TABLE kafka.pipeline'), $hides ? '' : 'other', 'and so does ALTER PUBLICATION');
 is(warned_of(q(ALTER PUBLICATION other SET (publish = 'insert'); ALTER PUBLICATION other DROP TABLE kafka.pipeline)), '',
 	'but not if it adds none');
 if (query($node, 'SHOW server_version_num') >= 150000)
 {
 	is(warned_of('ALTER PUBLICATION other ADD TABLES IN SCHEMA public'), '', 'nor for another schema');
-	is(warned_of('ALTER PUBLICATION other ADD TABLES IN SCHEMA kafka'), 'other', 'but for ours');
+	is(warned_of('ALTER PUBLICATION other ADD TABLES IN SCHEMA kafka'), $hides ? '' : 'other', 'but for ours');
 }
 query($node, 'DROP PUBLICATION early, empty, late, other; DROP EXTENSION transactional_kafka');
 
 # PostgreSQL 19 can't hide tables from logical decoding. There the publication excludes ours, as doc/limits.md says.
-if (query($node, 'SHOW server_version_num') >= 190000)
+if (!$hides)
 {
 	query($_, 'CREATE TABLE t (id int PRIMARY KEY, n int)') foreach $node, $subscriber;
 	create_server($node);
@@ -172,15 +174,28 @@ subscriber_goes_on('after a restart');
 stream_is_clean('after a restart');
 
 #
-# The publication's list of tables still contains ours. This is what doc/limits.md says about it.
+# A subscriber does not learn of our tables, whether it has the extension or not.
 #
-fails_with($subscriber, 'ALTER SUBSCRIPTION mirror REFRESH PUBLICATION', qr/(schema "kafka"|relation "kafka\.\w+") does not exist/, 'REFRESH PUBLICATION meets our tables');
-query($node, 'CREATE PUBLICATION mine FOR TABLE t');
-query($subscriber, 'ALTER SUBSCRIPTION mirror SET PUBLICATION mine');
-write_rows();
-my $sum = query($node, 'SELECT count(*), sum(n) FROM t');
-wait_until { query($subscriber, 'SELECT count(*), sum(n) FROM t') eq $sum } 'all rows by a publication without our tables';
-pass('a publication that names its tables is the way out');
+my $subscribed = q(SELECT string_agg(srrelid::regclass || ' ' || srsubstate::text, ', ' ORDER BY srrelid::regclass::text) FROM pg_subscription_rel);
+query($subscriber, 'ALTER SUBSCRIPTION mirror REFRESH PUBLICATION');
+is(query($subscriber, $subscribed), 'large r, t r', 'REFRESH PUBLICATION finds only the tables of the application');
+foreach my $extension ('without', 'with')
+{
+	query($subscriber, 'DROP SUBSCRIPTION mirror');
+	query($subscriber, 'TRUNCATE t, large');
+	create_server($subscriber) if $extension eq 'with';
+	query($subscriber, 'CREATE SUBSCRIPTION mirror CONNECTION ' . quote($node->connstr('postgres')) . ' PUBLICATION everything');
+	$subscriber->wait_for_subscription_sync;
+	is(query($subscriber, $subscribed), 'large r, t r', "a new subscriber $extension the extension copies only these");
+	subscriber_goes_on("$extension the extension");
+}
 query($subscriber, 'DROP SUBSCRIPTION mirror');
+
+my $listed = q(SELECT string_agg(relid::regclass::text, ' ' ORDER BY relid)
+	FROM (SELECT (pg_get_publication_tables(pubname::text)).* FROM pg_publication WHERE pubname = 'everything') gpt);
+is($node->safe_psql('postgres', $listed, replication => 'database'), 't large', 'the query of subscribers from version 16 on')
+  if query($node, 'SHOW server_version_num') >= 150000;
+isnt(query($node, q(SELECT count(*) FROM pg_publication_tables WHERE schemaname = 'kafka')), 0,
+	'other sessions get the list as PostgreSQL has it');
 
 done_testing();

@@ -140,21 +140,14 @@ subtest 'standbys' => sub {
 
 	query($node, q(SELECT pg_create_physical_replication_slot('second')));
 	$receiver = $receive->('-S', 'second');
-	like(my $rows = advice('standbys'), qr/$connected\nok\|these are asynchronous.*: second\|.*\z/, 'asynchronous');
-	like(advice('standbys', options => option_of($rows)), qr/$connected\z/, '... with the option of the hint');
+	like(advice('standbys', options => '"standby_confirms": 0'),
+		qr/$connected\nok\|these are asynchronous.*: second\|.*standby_confirms.*\z/, 'an asynchronous one is ignored');
+	like(advice('standbys'), qr/$connected\z/, '... but not by default');
 	change_setting('synchronous_standby_names', 'second');
 	wait_until { query($node, 'SELECT sync_state FROM pg_stat_replication') eq 'sync' } 'it to be synchronous';
-	like(advice('standbys'), qr/$connected\z/, 'a synchronous one needs no option');
+	like(advice('standbys', options => '"standby_confirms": 0'), qr/$connected\z/, 'a synchronous one needs no option');
 	change_setting('synchronous_standby_names', '');
 	$receiver->kill_kill;
-};
-
-subtest 'subscribers' => sub {
-	is(advice('subscribers'), '', 'no publication');
-	query($node, 'SET client_min_messages = error; CREATE PUBLICATION everything FOR ALL TABLES');
-	like(advice('subscribers'), qr/\Aok\|publications FOR ALL TABLES .*: everything\|/, 'one of all tables');
-	is(advice('subscribers', publication => 'everything'), '', "... unless it is the pipeline's");
-	query($node, 'DROP PUBLICATION everything');
 };
 
 subtest 'min.insync.replicas' => sub {
