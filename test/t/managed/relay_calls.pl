@@ -87,7 +87,7 @@ is($allowed, '"allow_publications": ["everything"]', 'a relay that could stop a 
 like(try_sql($source, query($relay, q(SELECT kafka.prepare_source_sql('rc', current_user)))),
 	qr/ERROR:  publication "everything" at the source is FOR ALL TABLES/, '... and so is the script of its administrator');
 is(query($source, q(SELECT to_regnamespace('kafka_relay_rc'))), '', '... which leaves nothing');
-like(try_sql($relay, qq($create, options => '{"allow_publications": true}'))), qr/invalid value.*allow_publications/,
+like(try_sql($relay, qq[$create, options => '{"allow_publications": true}')]), qr/invalid value.*allow_publications/,
 	'the option takes only names');
 query($source, $tables, database => 'subscriber');
 
