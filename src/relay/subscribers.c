@@ -41,7 +41,7 @@ make_query(const TkRelay *relay)
 void
 tk_check_other_subscribers(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	found = tk_ask_source(source, relay, make_query(relay), TK_NO_ARGS);
+	TkTextRows	found = tk_source_query(source, tk_fill_in_prefix(relay, make_query(relay)), TK_NO_ARGS);
 
 	if (found.nrows > 0)
 		ereport(tk_bool_at(found, 0, 0) ? ERROR : WARNING,

@@ -261,8 +261,9 @@ advise_on_standbys(const TkPlannedPipeline *pipeline)
 	if (asynchronous != NIL && confirms == 0)
 		advice = list_concat(advice,
 							 make_advice("standbys",
-										 psprintf("these are asynchronous, so Kafka may get transactions that are lost "
-												  "in a failover: %s", tk_join_first_names(asynchronous)),
+										 psprintf("these are asynchronous, so with standby_confirms 0 Kafka may get "
+												  "transactions that are lost in a failover: %s",
+												  tk_join_first_names(asynchronous)),
 										 tk_propose_option(pipeline, InvalidOid, "standby_confirms", "null")));
 	return advice;
 }
