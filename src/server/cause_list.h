@@ -114,6 +114,8 @@ CAUSE(STANDBY_MISCONFIGURED, "standby_misconfigured", "$advice")
 /* The pipeline waits. */
 CAUSE(STARTING, "starting", "", PLAN_STEP)
 CAUSE(PROBING, "probing", "It goes on by itself $advice.")
+CAUSE(AWAITS_OLD_PRIMARY, "awaits_old_primary", "It goes on by itself if that server stops within a minute, and "
+	  "otherwise stops as fenced.")
 CAUSE(AWAITS_STANDBYS, "awaits_standbys", "$advice")
 CAUSE(AWAITS_STANDBY_CONFIRMS, "awaits_standby_confirms", "It goes on by itself once they have it. If they are gone, "
 	  "SELECT kafka.alter_pipeline($name, '{\"standby_confirms\": 0}') sends all without them.",

@@ -330,7 +330,7 @@ tk_report_old_primary(const char *server)
 {
 	static bool is_logged = false;
 	const char *reason = psprintf("waits, because its old primary \"%s\" still has it", server);
-	TkDiagnosis diagnosis = TK_BECAUSE(PROBING, "if that server stops within a minute, and otherwise stops as fenced");
+	TkDiagnosis diagnosis = TK_BECAUSE(AWAITS_OLD_PRIMARY);
 
 	if (!is_logged)
 		ereport(WARNING,

@@ -122,7 +122,8 @@ can_go_on(Drain *drain)
 		return false;
 	if (entry->entry == NULL || !tk_refresh_copy(entry, &drain->why))
 		drain->obstacle = "The pipeline does not run.";
-	else if (is_barring_state(entry->state) || drain->why.cause == TK_BECAUSE_AWAITS_OFFSET)
+	else if (is_barring_state(entry->state) || drain->why.cause == TK_BECAUSE_AWAITS_OFFSET ||
+			 drain->why.cause == TK_BECAUSE_AWAITS_OLD_PRIMARY)
 		drain->is_barred = true;
 	else if (tk_state_is_sticky(entry->state))
 		drain->obstacle = describe_state(drain);

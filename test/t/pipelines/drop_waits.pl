@@ -6,7 +6,7 @@ use ManagedSource;
 use Test::More;
 use TransactionalKafka;
 
-my $node = new_node('main');
+my $node = new_node('main', "wal_keep_size = 64MB\n");
 create_server($node);
 
 # Such a pipeline sends a change only when somebody asks for it.
@@ -58,6 +58,19 @@ subtest 'a record of produce() is sent, or its transaction fails' => sub {
 	}
 	$migration->quit;
 	is_deeply([ map { $_->{payload} } consume('dw_race.events') ], ['ROLLBACK'], 'Kafka has the committed record');
+};
+
+subtest 'a standby that is promoted beside production drops its pipeline without sending' => sub {
+	table_pipeline($node, 'dw_cloned');
+	my $clone = new_standby($node, 'clone', 'dw_cloned');
+
+	$clone->promote;
+	query($clone, 'INSERT INTO dw_cloned VALUES (666)');
+	wait_until { pipeline_field($clone, 'dw_cloned', 'cause') =~ /^(awaits_old_primary|clone)$/ } 'an answer';
+	query($clone, q(CALL kafka.drop_pipeline('dw_cloned')));
+	$clone->stop;
+	query($node, q(INSERT INTO dw_cloned VALUES (2); CALL kafka.drop_pipeline('dw_cloned')));
+	is(list_ids('dw_cloned.public.dw_cloned'), '1 2', 'the topic has only the rows of production');
 };
 
 subtest 'a pipeline that does not get on is dropped only by force' => sub {
