@@ -25,9 +25,9 @@
 	"so gets the two tables of relay \"%s\"', (array_agg(pubname ORDER BY is_allowed, pubname))[1]) AS message, " \
 	"CASE WHEN bool_or(NOT is_allowed) THEN 'A subscription to it would stop at their first row.' " \
 	"ELSE 'A connector sends them unless it excludes their schema, and a subscription stops.' END AS detail, " \
-	"CASE WHEN bool_or(NOT is_allowed) THEN format('Give the relay the option \"allow_publications\": %%s. Before that, " \
-	"on', jsonb_agg(pubname ORDER BY pubname)) ELSE 'On' END || ' each subscriber of such a publication, run: " \
-	CREATE_AT_SUBSCRIBER "' AS hint " \
+	"CASE WHEN bool_or(NOT is_allowed) THEN format('Give the relay the option \"allow_publications\": %%s. " \
+	"Before that, on', jsonb_agg(pubname ORDER BY pubname)) ELSE 'On' END || ' each subscriber of such a " \
+	"publication, run: " CREATE_AT_SUBSCRIBER "' AS hint " \
 	"FROM pg_publication, LATERAL (SELECT pubname = 'dbz_publication' OR %s::jsonb ? pubname) a (is_allowed) " \
 	"WHERE puballtables HAVING count(*) > 0"
 
@@ -56,9 +56,10 @@ char *
 tk_make_subscribers_guard(const TkRelay *relay)
 {
 	char	   *body = psprintf("DECLARE\n\trefusal record;\nBEGIN\n\tFOR refusal IN %s LOOP\n"
-								"\t\tIF refusal.is_refused AND NOT EXISTS (SELECT FROM kafka_relay_NAME.heartbeat) THEN\n"
+								"\t\tIF refusal.is_refused AND NOT EXISTS (TABLE kafka_relay_NAME.heartbeat) THEN\n"
 								"\t\t\tRAISE object_not_in_prerequisite_state\n"
-								"\t\t\t\tUSING MESSAGE = refusal.message, DETAIL = refusal.detail, HINT = refusal.hint;\n"
+								"\t\t\t\tUSING MESSAGE = refusal.message, DETAIL = refusal.detail, "
+								"HINT = refusal.hint;\n"
 								"\t\tEND IF;\n\tEND LOOP;\nEND", make_query(relay));
 
 	return psprintf("DO %s;\n", quote_literal_cstr(body));

@@ -42,8 +42,8 @@ typedef struct KeepingStandbys
 } KeepingStandbys;
 
 /*
- * Returns the time, by tk_now_us(), at which the wait for disconnected standbys ends.  It is in shared memory, so that a
- * worker's restart neither ends nor repeats that wait.
+ * Returns the time, by tk_now_us(), at which the wait for disconnected standbys ends.  It is in shared memory, so that
+ * a worker's restart neither ends nor repeats that wait.
  */
 static pg_atomic_uint64 *
 get_deadline(void)

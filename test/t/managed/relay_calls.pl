@@ -85,7 +85,7 @@ query($source, "CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE u (id int); CR
 my ($allowed, $tables) = try_sql($relay, "$create)") =~ /ERROR: .*FOR ALL TABLES.*the option (".*?\]).*run: (.*)/s;
 is($allowed, '"allow_publications": ["everything"]', 'a relay that could stop a subscriber of all tables is refused');
 like(try_sql($source, query($relay, q(SELECT kafka.prepare_source_sql('rc', current_user)))),
-	qr/ERROR:  publication "everything" at the source is FOR ALL TABLES/, '... and so is the script of its administrator');
+	qr/ERROR:  publication "everything" at the source is FOR ALL TABLES/, "... and so is the administrator's script");
 is(query($source, q(SELECT to_regnamespace('kafka_relay_rc'))), '', '... which leaves nothing');
 like(try_sql($relay, qq[$create, options => '{"allow_publications": true}')]), qr/invalid value.*allow_publications/,
 	'the option takes only names');

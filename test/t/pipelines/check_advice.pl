@@ -141,7 +141,8 @@ subtest 'standbys' => sub {
 	query($node, q(SELECT pg_create_physical_replication_slot('second')));
 	$receiver = $receive->('-S', 'second');
 	like(advice('standbys', options => '"standby_confirms": 0'),
-		qr/$connected\nok\|these are asynchronous.*: second\|Leave the option out\.\z/, 'an asynchronous one is ignored');
+		qr/$connected\nok\|these are asynchronous.*: second\|Leave the option out\.\z/,
+		'an asynchronous one is ignored');
 	like(advice('standbys'), qr/$connected\z/, '... but not by default');
 	change_setting('synchronous_standby_names', 'second');
 	wait_until { query($node, 'SELECT sync_state FROM pg_stat_replication') eq 'sync' } 'it to be synchronous';
