@@ -195,6 +195,15 @@ class CommandLine:
         parser.add_argument("--where", metavar="CONDITION", type=parse_name, help="send only these rows of the table")
         add_yes(parser)
 
+        parser = self.add("rebuild", "daily:rebuild", "renew a table's topic under its own name",
+                          "The topic gets the table's partitions and settings and all rows, and loses its older "
+                          "records.", "shop orders")
+        add_pipeline(parser)
+        parser.add_argument("table", metavar="TABLE", type=parse_name, help="the table whose topic is renewed")
+        add_switch(parser, "--delete-archived", "also delete rows that may exist only in the topic")
+        add_switch(parser, "--force", "don't wait for consumer groups that lag")
+        add_yes(parser)
+
         add_pipeline(self.add("pause", "daily:pause", "stop a pipeline until it is resumed",
                               "Its changes wait in the WAL, which grows meanwhile.", "shop"))
         parser = self.add("resume", "daily:resume", "start a pipeline after a pause or a fault",

@@ -147,6 +147,23 @@ def resync(arguments: Namespace) -> None:
     print(f'Pipeline "{arguments.pipeline}" sends the rows again. "kafka-relay status" shows its progress.')
 
 
+def rebuild(arguments: Namespace) -> None:
+    with open_session() as session:
+        table = find_table(session, arguments)
+        effects = [*describe_sending(session, arguments.pipeline, table, "all rows of this table again"),
+                   "It will then remove all older records of the topic, "
+                   + ("even if a consumer group has yet to read them." if arguments.force else
+                      "when the consumer groups have read them."),
+                   "It can't see consumers that keep their offsets elsewhere, such as Spark."]
+        if arguments.delete_archived:
+            effects.append("It will also delete the rows that only the topic has, which may exist nowhere else.")
+        confirm(effects, arguments.yes)
+        with show_progress("rebuilding"):
+            session.run("CALL kafka.rebuild(%s, %s::regclass, %s, %s)", arguments.pipeline, table,
+                        arguments.delete_archived, arguments.force)
+    print(f"The topic of table {table} is rebuilt.")
+
+
 def pause(arguments: Namespace) -> None:
     with open_session() as session:
         check_pipeline(session, arguments.pipeline)

@@ -194,6 +194,7 @@ class Plan:
         rows = []
         if not outcome.step.exists:
             rows = [row for row in outcome.rows if row.state == "warning" and row.item.startswith(("table", "topic"))]
+        rows += [row for row in outcome.rows if row.item == "erasure"]
         if not outcome.step.exists and not outcome.is_heir:
             yield from warn_of_existing_topics(name, outcome.step.options, list_topics(outcome, "existing_topic"))
 
@@ -208,6 +209,8 @@ class Plan:
                 and not self.settings.relay.options.get("set_replica_identity")
                 and row.item.removeprefix("table ") in self.trial.preview.keyless):
             return f'{row.hint} "set_replica_identity: true" below "source" gives all such tables a replica identity.'
+        if row.item == "erasure":
+            return '"kafka-relay rebuild <pipeline> <table>" removes the deleted rows of a table with a key at once.'
         return row.hint
 
     def describe(self) -> None:

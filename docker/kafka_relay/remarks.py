@@ -9,13 +9,14 @@ from .steps import format_yaml
 
 MAX_SHOWN = 5
 
+REBUILD = '"kafka-relay rebuild <pipeline> <table>" gives an existing topic'
+
 # The options that only the creation of a topic uses, each with the remedy for a topic that exists
 TOPIC_OPTIONS = {
-    "topic_partitions": 'For another number of partitions, give the table a new "topic". More partitions in the old '
-                        "topic would separate a key's later records from its earlier ones.",
+    "topic_partitions": f"{REBUILD} more partitions.",
     "topic_replication_factor": "Kafka's kafka-reassign-partitions.sh changes the replicas of an existing topic.",
-    "compact_topics": "Kafka's kafka-configs.sh changes the cleanup.policy of an existing topic.",
-    "topic_config": "Kafka's kafka-configs.sh changes the settings of an existing topic.",
+    "compact_topics": f"{REBUILD} the settings of a new one.",
+    "topic_config": f"{REBUILD} these settings.",
 }
 
 

@@ -15,6 +15,10 @@ OF_FUNCTION = {
     "tk_check_secret": 'Write "mask_key: ${MASK_KEY}" below "kafka", or mask_key into RELAY_KAFKA_SECRETS. Take the '
                        'output of "openssl rand -hex 32" as the key, and keep it.',
     "tk_await_start": '"kafka-relay status" shows the state, with its remedy.',
+    "plan_rebuild": "If you interrupt the command, you can repeat it.",
+    "await_groups": "Let them read on, or delete a group that is not used. With --force the command doesn't wait, and "
+                    "these groups may miss deletes.",
+    "tk_await_removal": "To erase those files too, repeat the command while the groups run, or with --force.",
     "report_summary": '"kafka-relay repair <pipeline>" sends missing and different rows. Its --help explains stale '
                       "keys and expired rows.",
 }
@@ -28,6 +32,9 @@ def choose_hint(message: Diagnostic) -> str | None:
         if message.sqlstate == INSUFFICIENT_PRIVILEGE:
             return script
         return f"{message.message_hint}\n{script}"
+
+    if message.constraint_name == "archived_keys":
+        return '"kafka-relay verify" counts these rows as stale. To lose them, repeat the command with --delete-archived.'
 
     # A plan has these warnings before "status" does, so their own hint stays.
     if message.source_function == REPORTS_WARNINGS:

@@ -243,6 +243,8 @@ class Trial:
                                                  "store" in self.relay.find_changes())
                 if is_whole and (outcome.changes or after.tables.keys() != outcome.before.tables.keys()):
                     outcome.rows = outcome.step.run_check({})
+                elif is_whole:
+                    outcome.rows = [row for row in outcome.step.run_check({}) if row.item == "erasure"]
         self.compare_pipelines()
         self.objections += map(object_to_lacking, list_lacking(self.session, self.settings))
 

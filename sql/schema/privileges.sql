@@ -14,9 +14,9 @@ DECLARE
 		drop_pipeline_if_exists, drop_relay, end_transaction, failpoints, from_debezium, headers_in, headers_out,
 		headers_recv, headers_send, is_granted, live, live_checkpoints, live_decoding, live_metrics, live_on_server,
 		live_progress, live_redrive, live_relay, live_snapshots, live_verifying, pause, prepare_source_sql, produce,
-		published, published_masks, release_source, remove_table, repair, repair_expired, resume, resync, resync_relay,
-		resync_where, serialize, set_headers, set_table, skip, stat_reset, transactions, unmask, verify, wait_for,
-		wait_for_snapshots}';
+		published, published_masks, rebuild, release_source, remove_table, repair, repair_expired, resume, resync,
+		resync_relay, resync_where, serialize, set_headers, set_table, skip, stat_reset, transactions, unmask, verify,
+		wait_for, wait_for_snapshots}';
 	for_monitors CONSTANT name[] := '{check_failover, wait_for_relay}';
 	earlier CONSTANT oid[] := pg_catalog.current_setting('kafka.earlier_members');
 	command text;

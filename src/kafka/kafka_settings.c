@@ -13,6 +13,9 @@
 
 #define POLICY "cleanup.policy"
 
+/* Kafka writes "unlimited" as the largest number.  A sum of a few times below this one can't overflow. */
+#define CENTURY_MS INT64_C(3155760000000)
+
 static const struct
 {
 	const char *name;
@@ -24,6 +27,7 @@ static const struct
 	{"retention.ms", offsetof(TkTopicSettings, retention_ms), -1},
 	{"retention.bytes", offsetof(TkTopicSettings, retention_bytes), -1},
 	{"min.compaction.lag.ms", offsetof(TkTopicSettings, min_lag_ms), 0},
+	{"max.compaction.lag.ms", offsetof(TkTopicSettings, max_lag_ms), 0},
 	{"delete.retention.ms", offsetof(TkTopicSettings, tombstone_ms), 0},
 	{"segment.ms", offsetof(TkTopicSettings, segment_ms), 0}
 };
@@ -68,4 +72,35 @@ bool
 tk_records_expire(const TkTopicSettings *settings)
 {
 	return settings->deletes && (settings->retention_ms >= 0 || settings->retention_bytes >= 0);
+}
+
+/* The cleaner's limit also ends the segments of a compacted topic. */
+int64_t
+tk_marker_interval(const TkTopicSettings *settings)
+{
+	if (settings->cleanup != TK_CLEANUP_COMPACT || settings->max_lag_ms <= 0 || settings->max_lag_ms >= CENTURY_MS)
+		return 0;
+	return settings->segment_ms > 0 && settings->segment_ms < settings->max_lag_ms ? settings->segment_ms :
+		settings->max_lag_ms;
+}
+
+/*
+ * Retention takes a segment when its newest record has expired.  Compaction needs two cleanings.  The first removes the
+ * row and dates its tombstone, which has the key.  The second follows delete.retention.ms later, but only when a segment
+ * that the first has left is due.  Each may wait for the end of a segment.
+ */
+int64_t
+tk_erasure_deadline(const TkTopicSettings *settings, bool has_tombstones)
+{
+	int64_t		interval = tk_marker_interval(settings);
+	int64_t		deadline = TK_NO_DEADLINE;
+	int64_t		by_cleaner;
+
+	if (settings->deletes && settings->retention_ms >= 0 && settings->retention_ms < CENTURY_MS &&
+		settings->segment_ms < CENTURY_MS)
+		deadline = settings->retention_ms + settings->segment_ms;
+	if (!has_tombstones || interval == 0 || settings->tombstone_ms >= CENTURY_MS)
+		return deadline;
+	by_cleaner = 2 * settings->max_lag_ms - settings->min_lag_ms + settings->tombstone_ms + 4 * interval;
+	return by_cleaner < deadline ? by_cleaner : deadline;
 }

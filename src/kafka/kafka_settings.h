@@ -27,11 +27,12 @@ typedef struct TkTopicSettings
 	int64_t		retention_ms;	/* negative: unlimited */
 	int64_t		retention_bytes;	/* likewise */
 	int64_t		min_lag_ms;		/* min.compaction.lag.ms */
+	int64_t		max_lag_ms;		/* max.compaction.lag.ms */
 	int64_t		tombstone_ms;	/* delete.retention.ms */
 	int64_t		segment_ms;
 } TkTopicSettings;
 
-#define TK_TOPIC_SETTINGS 8
+#define TK_TOPIC_SETTINGS 9
 
 /* Returns Kafka's name of a setting, for 0 <= i < TK_TOPIC_SETTINGS. */
 extern const char *tk_name_topic_setting(int i);
@@ -45,5 +46,19 @@ extern void tk_note_topic_setting(TkTopicSettings *settings, const char *name, s
  * off.  The answer is false if the policy is unknown.
  */
 extern bool tk_records_expire(const TkTopicSettings *settings);
+
+/*
+ * Returns after how many milliseconds without a write a partition needs a transaction marker, so that the cleaner goes
+ * on (wire/kafka_segments.c).  0: the topic isn't compacted within any time, so markers would be in vain.
+ */
+extern int64_t tk_marker_interval(const TkTopicSettings *settings);
+
+#define TK_NO_DEADLINE INT64_MAX
+
+/*
+ * Returns within how many milliseconds the last record of a deleted row leaves the brokers, or TK_NO_DEADLINE.
+ * has_tombstones: the end of each row sends one.
+ */
+extern int64_t tk_erasure_deadline(const TkTopicSettings *settings, bool has_tombstones);
 
 #endif							/* TK_KAFKA_SETTINGS_H */

@@ -38,6 +38,7 @@
 #include "verify/judge.h"
 #include "verify/protected_keys.h"
 #include "verify/reading.h"
+#include "verify/rebuilding.h"
 #include "verify/rows.h"
 #include "verify/topic.h"
 
@@ -368,6 +369,19 @@ add_stale_records(TkComparison *c, const Key *key)
 	}
 }
 
+/* The same for a rebuild, which judges each form by itself. */
+static void
+add_leftovers(TkComparison *c, const Key *key)
+{
+	for (int i = 0; i < key->nforms; i++)
+	{
+		if (!tk_judge_leftover(c, key->forms[i].item))
+			continue;
+		tk_add_item(c->stale_records, key->forms[i].item);
+		c->mendable++;
+	}
+}
+
 /*
  * Denies a verdict if another table or server has written the key since our first record.  Older records don't count,
  * because those from before a takeover have another source too.  If the key has a row, only another server counts: this
@@ -468,6 +482,12 @@ judge_key(Judging *judging)
 		tk_note_key_form(c, row);
 	if (row == NULL && c->chosen_leaves != NIL)
 		return;
+	if (row != NULL && c->request->rebuild)
+	{
+		c->misplaced += is_misplaced(c, key);
+		c->unsendable_rows += row->kind == TK_ITEM_UNSENDABLE;
+		return;
+	}
 	record = row == NULL ? find_stale_form(key) :
 		key->newest.is_set && key->newest.item->kind != TK_ITEM_DELETE ? key->newest.item : NULL;
 	if (row == NULL && record != NULL && key->is_renewed && key->newest.item->kind == TK_ITEM_RECORD)
@@ -499,7 +519,10 @@ judge_key(Judging *judging)
 	tk_note_finding(c, finding, row, record);
 	if (finding == TK_FOUND_STALE)
 	{
-		add_stale_records(c, key);
+		if (c->request->rebuild)
+			add_leftovers(c, key);
+		else
+			add_stale_records(c, key);
 		c->found.has_lost_values |= c->loses_values && (c->operations & TK_OP_DELETE) == 0 && has_placeholder(record);
 		flags = c->stale_records != NULL ? TK_ITEM_WAS_STALE : 0;
 	}

@@ -5,7 +5,7 @@
  * Consumers of such a topic keep their state by partition.  If orders is partitioned by customer, an UPDATE of customer
  * deletes the order's key in one partition and writes it in another.  So the comparison needs no order between
  * partitions.  A row is missing unless its own partition has it.  In any other partition its key is stale, and a repair
- * deletes it there.
+ * deletes it there.  A rebuild deletes no key of a living row, so it goes by the key alone.
  */
 #include "postgres.h"
 
@@ -16,7 +16,7 @@
 void
 tk_place_key(const TkComparison *c, int32 partition, TkKeyDigest *key)
 {
-	if (c->by_partition)
+	if (c->by_partition && !c->request->rebuild)
 		key->hash[0] += (uint64) partition;
 }
 

@@ -29,6 +29,22 @@
 /* The forms of the table's keys are those of so many rows. */
 #define SAMPLED_ROWS 100
 
+TkOffsets
+tk_load_offsets(const TkRow *topic, const char *column)
+{
+	TkOffsets	loaded = {0};
+	ArrayType  *array;
+	Size		size;
+
+	if (topic == NULL || tk_is_null(topic, column))
+		return loaded;
+	array = DatumGetArrayTypeP(tk_get_value(topic, column));
+	loaded.partitions = ARR_HASNULL(array) ? 0 : ArrayGetNItems(ARR_NDIM(array), ARR_DIMS(array));
+	size = loaded.partitions * sizeof(int64);
+	loaded.offsets = memcpy(MemoryContextAlloc(TopTransactionContext, size), ARR_DATA_PTR(array), size);
+	return loaded;
+}
+
 /*
  * If the topic has no row in kafka.written_topic, the pipeline has not written to it, and all its keys are earlier.
  * That follows only if the progress topic has a row, because otherwise the pipeline stores no topics
@@ -38,17 +54,10 @@ static void
 load_first_offsets(TkComparison *c)
 {
 	const TkRow *row = tk_find_written_topic(tk_pipeline->definition, c->topic);
-	ArrayType  *offsets;
-	Size		size;
 
 	c->keeps_all_keys = row == NULL &&
 		tk_find_written_topic(tk_pipeline->definition, tk_pipeline->progress_topic) != NULL;
-	if (row == NULL || tk_is_null(row, "first_offsets"))
-		return;
-	offsets = DatumGetArrayTypeP(tk_get_value(row, "first_offsets"));
-	c->first_offsets.partitions = ARR_HASNULL(offsets) ? 0 : ArrayGetNItems(ARR_NDIM(offsets), ARR_DIMS(offsets));
-	size = c->first_offsets.partitions * sizeof(int64);
-	c->first_offsets.offsets = memcpy(MemoryContextAlloc(TopTransactionContext, size), ARR_DATA_PTR(offsets), size);
+	c->first_offsets = tk_load_offsets(row, "first_offsets");
 }
 
 void
@@ -97,12 +106,18 @@ tk_note_key_form(TkComparison *c, const TkItem *row)
 		c->key_forms[c->nkey_forms++] = form;
 }
 
+bool
+tk_has_old_key_form(const TkComparison *c, const TkItem *record)
+{
+	return (record->flags & TK_ITEM_FORMER_KEY) != 0 || (c->nkey_forms > 0 && !is_present_form(c, hash_form(record)));
+}
+
 const char *
 tk_explain_protection(TkComparison *c, const TkItem *record)
 {
 	if (c->writers == NULL)
 		return NULL;
-	if ((record->flags & TK_ITEM_FORMER_KEY) != 0 || (c->nkey_forms > 0 && !is_present_form(c, hash_form(record))))
+	if (tk_has_old_key_form(c, record))
 		return TK_OLD_KEYS_STAY;
 	if (c->keeps_all_keys || tk_item_offset(record) < tk_offset_in(&c->first_offsets, tk_item_partition(record)))
 		return "stale keys stay, because the topic may have their only copy: "

@@ -198,6 +198,15 @@ tk_list_row(TkItemSort *sort, const TkMendRow *row, TkBytes supply_key)
 	tk_add_item(sort, tk_append_supply_key(supply_key));
 }
 
+/* Returns false if the record is of no use.  A rebuild compares no values, but must be able to send each record. */
+static bool
+digest_values(const TkComparison *c, const TkRawRecord *raw, TkRowDigest *row)
+{
+	if (c->request->rebuild)
+		return c->request->record_limit == 0 || (int64) buffer.len < c->request->record_limit;
+	return tk_digest_row(tk_reader, raw, row) == TK_RECORD_ROW;
+}
+
 static void
 add_row(RowScan *scan, HeapTuple tuple, TkBytes supply_key)
 {
@@ -205,7 +214,7 @@ add_row(RowScan *scan, HeapTuple tuple, TkBytes supply_key)
 	TkTuples	tuples = {.id.op = 'r',.relation = scan->leaf,.operation = TK_INSERT,.new = tuple};
 	TkRawRecord raw = {0};
 	TkKeyDigest key;
-	TkRowDigest row;
+	TkRowDigest row = {0};
 	TkItem	   *item;
 	TkMendRow	version = {
 		RelationGetRelid(scan->leaf), scan->leaf->rd_rel->relfilenode, tuple->t_self,
@@ -228,8 +237,9 @@ add_row(RowScan *scan, HeapTuple tuple, TkBytes supply_key)
 		tuples.new = tk_add_toasted(&scan->table, &tuples);
 
 	if (encode_record(scan, &tuples, &raw) && tk_digest_key(tk_reader, raw.key, &key) &&
-		tk_place_row(c, &scan->table, &tuples, &key) && tk_digest_row(tk_reader, &raw, &row) == TK_RECORD_ROW)
-		item = tk_make_item(TK_ITEM_ROW, (const uint32 *) key.hash, raw.key, row.columns, c->ncolumns);
+		tk_place_row(c, &scan->table, &tuples, &key) && digest_values(c, &raw, &row))
+		item = tk_make_item(TK_ITEM_ROW, (const uint32 *) key.hash, raw.key, row.columns,
+							c->request->rebuild ? 0 : c->ncolumns);
 	else if (encode_key(scan, &tuples, &raw.key, &key))
 		item = tk_make_item(TK_ITEM_UNSENDABLE, (const uint32 *) key.hash, raw.key, NULL, 0);
 	else

@@ -29,6 +29,7 @@
 #include "verify/edited.h"
 #include "verify/group.h"
 #include "verify/mend.h"
+#include "verify/rebuilding.h"
 #include "verify/results.h"
 #include "verify/rounds.h"
 #include "verify/spared_rows.h"
@@ -159,7 +160,7 @@ begin_comparison(TkComparison *c)
 	tk_describe_compared_table(c);
 	tk_check_group_size(c, c->blocks, 0, 0);
 	c->sends_expired |= c->request->repair && (c->request->send_expired || may_lack_rows(c));
-	if (c->no_verdict == NULL && c->tenants.known == NULL && is_shared(c->topic))
+	if (c->no_verdict == NULL && (c->tenants.known == NULL || c->request->rebuild) && is_shared(c->topic))
 		c->no_verdict = "the topic is shared: another table or pipeline of this database has it, too";
 	if (tk_can_go_on(c) && c->group_size == 1 && should_resend(c))
 		tk_resend_rows(c);
@@ -199,31 +200,12 @@ compare_tables(TkComparison *comparisons, int n)
 	tk_compare_in_rounds(group);
 	foreach(lc, tk_list_going_on(group))
 		((TkComparison *) lfirst(lc))->no_verdict = find_excuse(lfirst(lc));
+	if (comparisons->request->rebuild)
+		tk_check_rebuilding(comparisons);
 	if (comparisons->request->repair)
 		tk_mend_topics(group);
 	foreach(lc, group)
 		end_comparison(lfirst(lc));
-}
-
-/*
- * Restarts the worker and waits for it, because a worker creates its tables' missing topics when it starts.  If that
- * fails, the pipeline stops or retries, and the next comparison reports why.
- */
-static void
-have_topics_created(void)
-{
-	TkPipelineEntry *entry = tk_verified_entry;
-	pid_t		former = entry->pid;
-
-	TK_SET_FIELD(entry->altered, true);
-	tk_wake_worker(entry);
-	while ((entry->pid == former || entry->pid == 0 || entry->state == TK_STATE_STARTING) &&
-		   entry->state != TK_STATE_RETRYING && entry->state != TK_STATE_OFF && !tk_state_is_sticky(entry->state) &&
-		   !tk_is_redefined())
-	{
-		tk_sleep_briefly(WORKER_POLL_MS);
-		CHECK_FOR_INTERRUPTS();
-	}
 }
 
 /* Returns a comparison that has not begun.  earlier: the table's previous one, of which it keeps the tally; or NULL. */
@@ -266,7 +248,9 @@ verify_table(TkVerifyRequest *request, Oid relid, const TkComparison *earlier)
 		ended = !(c.outdated || needs_topic(&c)) || beginning == BEGINNINGS_MAX;
 		if (c.outdated)
 			c.no_verdict = "in each of several attempts the table was altered, or its topic lost unread records";
-		if (ended && !redefined)
+		if (ended && !redefined && request->rebuild)
+			tk_finish_rebuilding(&c, request);
+		else if (ended && !redefined)
 			tk_store_result(&c);
 		request->remedy_at = c.outdated ? 0 : c.remedy_at;
 		CommitTransactionCommand();
@@ -274,7 +258,7 @@ verify_table(TkVerifyRequest *request, Oid relid, const TkComparison *earlier)
 		if (ended || redefined)
 			return !redefined;
 		if (needs_topic(&c))
-			have_topics_created();
+			tk_restart_verified_worker();
 		c = make_comparison(request, relid, &c);
 	}
 }

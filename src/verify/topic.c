@@ -107,7 +107,7 @@ begin_reading(TkComparison *c, TkOffsets *read)
 		ranges[i].end = end.offsets[i];
 		tk_progress.offsets_total += ranges[i].end - ranges[i].first;
 		c->outdated |= ranges[i].first < existing[i].first || ranges[i].first > ranges[i].end;
-		c->lost_records |= read->offsets == NULL && ranges[i].first > 0;
+		c->lost_records |= read->offsets == NULL && ranges[i].first > tk_offset_in(&c->rebuilt, i);
 	}
 	tk_publish_progress();
 	*read = end;
@@ -274,13 +274,15 @@ add_record(TkComparison *c, const TkConsumed *record, const TkRawRecord *raw)
 	TkRecordKind kind = tk_digest_row(tk_reader, raw, &row);
 	bool		readable = kind != TK_RECORD_FOREIGN && kind != TK_RECORD_DAMAGED;
 	TkStamp		stamp = {record->timestamp, {readable ? row.position[0] : 0, readable ? row.position[1] : 0}};
+	bool		lacks_schema = (!keyed || !readable) &&
+	(tk_has_unknown_schema(raw->key) || tk_has_unknown_schema(raw->value));
 	uint8		flags;
 	TkItem	   *item;
 
-	if (!keyed || !readable)
-		c->unknown_schemas += tk_has_unknown_schema(raw->key) || tk_has_unknown_schema(raw->value);
+	c->unknown_schemas += lacks_schema;
 	if (!keyed)
 	{
+		c->alien_records += !lacks_schema && (record->key != NULL || !readable || names_other_server(raw, &row));
 		note_keyless(c, record, kind, readable && judge_source(c, raw, &row) != 0, &stamp);
 		return;
 	}
@@ -292,7 +294,12 @@ add_record(TkComparison *c, const TkConsumed *record, const TkRawRecord *raw)
 	else if (tk_has_former_tag(c, key.tag, &kind, &row, judge_source(c, raw, &row)))
 		flags = TK_ITEM_OTHER_SHAPE | TK_ITEM_FORMER_KEY;
 	else
+	{
+		c->alien_records++;
 		return;
+	}
+	c->alien_records += (flags & TK_ITEM_OTHER_SERVER) != 0 ||
+		(!readable && !lacks_schema && (flags & TK_ITEM_FORMER_KEY) == 0);
 	tk_place_key(c, record->partition, &key);
 	if (!tk_may_be_suspect(c, &key))
 		return;
@@ -308,7 +315,8 @@ add_record(TkComparison *c, const TkConsumed *record, const TkRawRecord *raw)
 		kind = TK_RECORD_DELETE;
 	}
 	item = tk_make_item(kind == TK_RECORD_ROW ? TK_ITEM_RECORD : kind == TK_RECORD_DELETE ? TK_ITEM_DELETE : TK_ITEM_UNREADABLE,
-						(const uint32 *) key.hash, raw->key, row.columns, kind == TK_RECORD_ROW ? c->ncolumns : 0);
+						(const uint32 *) key.hash, raw->key, row.columns,
+						kind == TK_RECORD_ROW && !c->request->rebuild ? c->ncolumns : 0);
 	item->place = pg_hton32(TK_ITEM_RECORD + (uint32) record->partition);
 	item->offset = pg_hton64((uint64) record->offset);
 	item->stamp = stamp;

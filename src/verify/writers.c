@@ -220,3 +220,16 @@ tk_is_own_record(TkComparison *c, const TkItem *record)
 	own = &writers->partitions[tk_item_partition(record)];
 	return own->n > 0 && bsearch(&offset, own->ranges, own->n, sizeof(TkOffsetRange), compare_with_range) != NULL;
 }
+
+bool
+tk_has_interloper(const TkComparison *c, const TkItem *record)
+{
+	int64		offset = tk_item_offset(record);
+	const OwnOffsets *own;
+
+	if (tk_item_partition(record) >= c->writers->npartitions)
+		return false;
+	own = &c->writers->partitions[tk_item_partition(record)];
+	return own->n > 0 && own->ranges[0].first < offset &&
+		bsearch(&offset, own->ranges, own->n, sizeof(TkOffsetRange), compare_with_range) == NULL;
+}

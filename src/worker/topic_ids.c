@@ -30,6 +30,7 @@
 
 #include "emit/topics.h"
 #include "kafka/wire/kafka_markers.h"
+#include "kafka/wire/kafka_segments.h"
 #include "kafka/wire/kafka_topic_ids.h"
 #include "protocol/outside.h"
 #include "protocol/patience.h"
@@ -402,8 +403,8 @@ static void
 store_topic(WrittenTopic *topic)
 {
 	static TkStatement update = {
-		"UPDATE kafka.written_topic SET id = $3, partitions = $4, compacted = $5, cluster = $6 "
-		"WHERE pipeline_id = $1 AND topic = $2",
+		"UPDATE kafka.written_topic SET id = $3, partitions = $4, compacted = $5, cluster = $6, "
+		"rebuilt_offsets = CASE WHEN id = $3 THEN rebuilt_offsets END WHERE pipeline_id = $1 AND topic = $2",
 		6, {INT4OID, TEXTOID, UUIDOID, INT4OID, BOOLOID, TEXTOID}, NULL
 	};
 	Datum		values[6] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), CStringGetTextDatum(topic->name),
@@ -551,6 +552,9 @@ begin_poll(void)
 	ends_due_us = tk_deadline_in(TK_BLOCKAGE_POLL_MS);
 	if (topic_poll.rpc == NULL && rpc != NULL)
 		topic_poll.rpc = tk_rpc_clone(rpc);
+	if (topic_poll.marker_id == NULL)
+		topic_poll.marker_id = MemoryContextStrdup(tk_pipeline->context,
+												   psprintf(TK_SEGMENTS_ID, tk_pipeline->prefix, tk_pipeline->name));
 	list_poll_questions();
 	poll_is_outdated = false;
 	if (topic_poll.rpc != NULL && tk_begin_poll(&topic_poll))
@@ -618,6 +622,17 @@ restart_if_stranded(void)
 		tk_restart("topic \"%s\" was deleted and created again, and Kafka's answers are missing", remade->name);
 }
 
+static void
+log_refused_markers(void)
+{
+	if (topic_poll.marker_error.cause == TK_CAUSE_AUTHORIZATION)
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" can't end the segments of idle partitions with transactional id \"%s\": %s",
+						NameStr(tk_pipeline->entry->name), topic_poll.marker_id, topic_poll.marker_error.message),
+				 errdetail("Deleted rows stay in Kafka until their partition gets another record.")));
+	(void) tk_ok(&topic_poll.marker_error);
+}
+
 /* Only a loss that is known already waits for an answer, so that its warning is stored once, with the new id. */
 void
 tk_watch_topic_ids(void)
@@ -636,6 +651,7 @@ tk_watch_topic_ids(void)
 		TkTopicId  *ids = topic_poll.ids;
 
 		tk_note_kafka_poll(&topic_poll);
+		log_refused_markers();
 		topic_poll.ids = NULL;
 		take_answers(ids, topic_poll.asks_settings && !poll_is_outdated ? topic_poll.n : 0);
 	}

@@ -35,6 +35,12 @@ AS 'MODULE_PATHNAME', 'tk_repair_expired' LANGUAGE C;
 COMMENT ON PROCEDURE kafka.repair_expired(name, regclass, boolean) IS
 'does what kafka.repair() does, and also sends the rows whose records may have expired';
 
+CREATE PROCEDURE kafka.rebuild(pipeline name, "table" regclass, delete_archived boolean DEFAULT false,
+	force boolean DEFAULT false)
+AS 'MODULE_PATHNAME', 'tk_rebuild' LANGUAGE C;
+COMMENT ON PROCEDURE kafka.rebuild(name, regclass, boolean, boolean) IS
+'gives a table''s topic its partitions and settings, sends all rows, and removes the older records';
+
 CREATE PROCEDURE kafka.resync_where(pipeline name, "table" regclass, condition text)
 AS 'MODULE_PATHNAME', 'tk_resync_where' LANGUAGE C;
 COMMENT ON PROCEDURE kafka.resync_where(name, regclass, text) IS
@@ -79,7 +85,7 @@ SELECT l.pipeline, l.pid, l.verifier_pid, l.command, l.started_at, l.tables_tota
 FROM kafka.live_verifying() l
 	JOIN pg_catalog.pg_database d ON d.oid = l.database
 WHERE d.datname = pg_catalog.current_database() AND l.pid IS NOT NULL;
-COMMENT ON VIEW kafka.stat_progress_verify IS 'the calls of kafka.verify() and kafka.repair() that are under way';
+COMMENT ON VIEW kafka.stat_progress_verify IS 'the calls of kafka.verify(), kafka.repair() and kafka.rebuild() that are under way';
 COMMENT ON COLUMN kafka.stat_progress_verify.pid IS 'the calling session, which pg_cancel_backend() takes';
 COMMENT ON COLUMN kafka.stat_progress_verify.rows_read IS 'rows of the table that this round has read';
 COMMENT ON COLUMN kafka.stat_progress_verify.offsets_total IS 'offsets that it has to read; not each of them has a record';

@@ -43,6 +43,11 @@ extern const TkApi tk_api_describe_configs;
 extern const TkApi tk_api_sasl_authenticate;
 extern const TkApi tk_api_describe_transactions;
 extern const TkApi tk_api_list_transactions;
+extern const TkApi tk_api_offset_fetch;
+extern const TkApi tk_api_list_groups;
+extern const TkApi tk_api_delete_records;
+extern const TkApi tk_api_create_partitions;
+extern const TkApi tk_api_alter_configs;
 
 /* Metadata.  The second one prefers a version with leader epochs, and the third one a version with topic ids. */
 extern const TkApi tk_api_metadata;

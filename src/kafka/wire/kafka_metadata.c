@@ -263,6 +263,20 @@ tk_metadata_ask(TkCall *call, void *metadata)
 	return TK_STEP_AGAIN;
 }
 
+TkStep
+tk_ask_controller(TkCall *call, void *request)
+{
+	TkMetadata	cluster = {.api = &tk_api_metadata};
+	TkStep		step = tk_metadata_ask(call, &cluster);
+	TkConnection *c = NULL;
+
+	for (int i = 0; i < cluster.nbrokers && step == TK_STEP_DONE; i++)
+		if (cluster.brokers[i].id == cluster.controller || (c == NULL && i + 1 == cluster.nbrokers))
+			c = tk_call_connect(call, &cluster.brokers[i].server, tk_call_left_ms(call));
+	tk_metadata_free(&cluster);
+	return step == TK_STEP_DONE ? tk_call_exchange(call, c, request) : step;
+}
+
 void
 tk_metadata_free(TkMetadata *m)
 {

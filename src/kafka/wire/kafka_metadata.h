@@ -43,6 +43,9 @@ typedef struct TkMetadata
 extern TkStep tk_metadata_ask(TkCall *call, void *metadata);
 extern void tk_metadata_free(TkMetadata *metadata);
 
+/* Sends a TkRequest once to the controller, or to any broker if the cluster names none. */
+extern TkStep tk_ask_controller(TkCall *call, void *request);
+
 /* Returns the index of a name in the list, or -1.  The name may be NULL, and needs no terminator. */
 extern int	tk_find_listed_topic(const TkTopicList *topics, const char *name, size_t len);
 

@@ -648,20 +648,6 @@ read_creations(TkAnswer *answer, void *asked)
 	return 0;
 }
 
-static TkStep
-ask_controller(TkCall *call, void *request)
-{
-	TkMetadata	cluster = {.api = &tk_api_metadata};
-	TkStep		step = tk_metadata_ask(call, &cluster);
-	TkConnection *c = NULL;
-
-	for (int i = 0; i < cluster.nbrokers && step == TK_STEP_DONE; i++)
-		if (cluster.brokers[i].id == cluster.controller || (c == NULL && i + 1 == cluster.nbrokers))
-			c = tk_call_connect(call, &cluster.brokers[i].server, tk_call_left_ms(call));
-	tk_metadata_free(&cluster);
-	return step == TK_STEP_DONE ? tk_call_exchange(call, c, request) : step;
-}
-
 static void
 write_creations(TkQuestion *q, const void *subject)
 {
@@ -697,5 +683,5 @@ tk_survey_creating(TkRpc *rpc, TkTopicSurvey *topics, int n, const TkKafkaWait *
 		.api = &tk_api_create_topics,.write = write_creations,.subject = &asked,.read = read_creations,.result = &asked
 	};
 
-	return tk_call_run(rpc, "asking for topics to create", ask_controller, &request, wait, error);
+	return tk_call_run(rpc, "asking for topics to create", tk_ask_controller, &request, wait, error);
 }

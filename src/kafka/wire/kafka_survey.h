@@ -16,6 +16,9 @@
 #include "kafka/client/kafka_producer.h"
 #include "kafka/wire/kafka_rpc.h"
 
+/* The beginning of the command that grants an ACL at some brokers.  Only they know the principal of a login. */
+#define TK_GRANT_COMMAND "kafka-acls.sh --bootstrap-server %s --add --allow-principal User:<user>"
+
 /* What a broker can't do, by its versions of requests */
 typedef enum TkLack
 {

@@ -9,10 +9,12 @@
 
 #include "kafka/wire/kafka_markers.h"
 #include "kafka/wire/kafka_metadata.h"
+#include "kafka/wire/kafka_segments.h"
 #include "kafka/wire/kafka_topic_ids.h"
 
 #define SETTINGS_AT_A_TIME	200
 #define POLL_REQUEST_MS		10000
+#define LOOKS_IN_INTERVAL	8
 #define THREAD_STACK		((size_t) 512 * 1024)
 
 static const unsigned char no_id[TK_TOPIC_ID_SIZE] = {0};
@@ -105,6 +107,45 @@ ask_for_ends(TkTopicPoll *poll, const TkKafkaWait *wait)
 	free((void *) topics.names);
 }
 
+/* Lists the written topics with the least interval of markers above "above", and returns it.  0: there is none. */
+static int64_t
+list_next_interval(const TkTopicPoll *poll, int64_t above, TkTopicList *topics)
+{
+	int64_t		least = 0;
+
+	for (const TkTopicId *id = poll->ids; id < poll->ids + poll->n; id++)
+	{
+		int64_t		interval = id->is_written ? tk_marker_interval(&id->settings) : 0;
+
+		if (interval <= above || (least != 0 && interval > least))
+			continue;
+		if (interval != least)
+			topics->n = 0;
+		least = interval;
+		topics->names[topics->n++] = id->topic;
+	}
+	return least;
+}
+
+/* With the default settings this asks Kafka every three hours.  After a failure the next poll tries again. */
+static void
+mark_idle_partitions(TkTopicPoll *poll, const TkKafkaWait *wait)
+{
+	TkTopicList topics = {calloc((size_t) poll->n + 1, sizeof(char *)), 0};
+	int64_t		interval = topics.names != NULL ? list_next_interval(poll, 0, &topics) : 0;
+
+	if (interval > 0 && (poll->marked_ms == 0 || tk_now_ms() - poll->marked_ms >= interval / LOOKS_IN_INTERVAL))
+	{
+		while (interval > 0 &&
+			   tk_rpc_mark_idle_partitions(poll->rpc, poll->marker_id, &topics, interval, wait,
+										   &poll->marker_error) == TK_KAFKA_OK)
+			interval = list_next_interval(poll, interval, &topics);
+		if (interval == 0 || poll->marker_error.cause == TK_CAUSE_AUTHORIZATION)
+			poll->marked_ms = tk_now_ms();
+	}
+	free((void *) topics.names);
+}
+
 static void
 run_poll(void *data)
 {
@@ -119,6 +160,8 @@ run_poll(void *data)
 	for (int next = 0; poll->asks_settings && answers && next < poll->n;)
 		answers = ask_for_settings(poll, &next, &wait);
 	ask_for_ends(poll, &wait);
+	if (poll->asks_settings && answers)
+		mark_idle_partitions(poll, &wait);
 }
 
 bool

@@ -2,7 +2,7 @@
  * kafka_topic_ids.h
  *	  Asks for what can change in a topic without our doing: its id, its number of partitions and its
  *	  settings.  A topic that is deleted and created again has another id.  A poll also asks where the
- *	  partitions end.
+ *	  partitions end, and writes a marker into those that need one.
  *
  * Topics have ids from Metadata 10 on, which is Kafka 2.8.  With other brokers every topic that exists gets the same
  * placeholder as its id.  Results are as in kafka_rpc.h.
@@ -37,6 +37,9 @@ typedef struct TkTopicPoll
 	bool		asks_settings;
 	TkKafkaError error;			/* of the question about the ids */
 	TkPartitionEnds ends;		/* of the topics in "ids", sorted; none if a leader hasn't answered */
+	const char *marker_id;		/* for the markers in idle partitions of written topics (kafka_segments.h) */
+	int64_t		marked_ms;		/* when a poll has last looked for such partitions; 0: never */
+	TkKafkaError marker_error;
 	TkThread	thread;
 } TkTopicPoll;
 

@@ -148,6 +148,12 @@ tk_propose_hash(const TkDefinition *d, Oid table, const char *column)
 	return propose_more_masks(d, table, psprintf("{%s: \"hash\"}", name.data), NULL);
 }
 
+char *
+tk_propose_rebuild(const TkDefinition *d, Oid table)
+{
+	return psprintf("CALL kafka.rebuild(%s)", tk_quote_arguments(d, table));
+}
+
 /* The option topic turns off the rules, and with them the key_field.  So tenants must not move to the same topic. */
 static const char *
 name_own_topic(const TkDefinition *d, Oid table)

@@ -37,6 +37,9 @@ extern char *tk_propose_omission(const TkDefinition *d, Oid table, const List *c
 /* Lets one column be hashed, and keeps the table's other masks. */
 extern char *tk_propose_hash(const TkDefinition *d, Oid table, const char *column);
 
+/* Renews the table's topic under its own name.  The call refuses an outbox, a table without a key and a shared topic. */
+extern char *tk_propose_rebuild(const TkDefinition *d, Oid table);
+
 /* Gives the table another topic, and sends its rows there.  This reads the table's options. */
 extern char *tk_propose_new_topic(const TkDefinition *d, Oid table);
 

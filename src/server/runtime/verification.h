@@ -1,6 +1,6 @@
 /*
  * verification.h
- *	  What a session that calls kafka.verify() or kafka.repair() shares with the verifier, the process that does the work.
+ *	  What a session that calls kafka.verify(), repair() or rebuild() shares with the verifier, which does the work.
  */
 #ifndef TK_VERIFICATION_H
 #define TK_VERIFICATION_H
@@ -31,11 +31,21 @@ typedef struct TkVerifyRequest
 	bool		delete_stale;
 	bool		send_expired;
 	bool		automatic;		/* by the option auto_repair; then the verifier has made the request itself */
+	bool		rebuild;		/* with repair and delete_stale: see verify/rebuilding.c */
+	bool		delete_archived;
+	int64		record_limit;	/* a rebuild is refused if a row has a larger record; 0: the limit is not known */
 	int			memory_kb;		/* the caller's maintenance_work_mem */
 	int			temp_file_limit;
 
 	Oid			done_until;		/* tables are taken in the order of their OIDs */
 	int			remedy_at;		/* where a remedy begins in the reason of the last table; 0: it has none */
+	struct
+	{
+		int64		deleted;
+		bool		have_keys_moved;	/* a row may have records in another partition than its next one */
+		bool		has_former_keys;	/* no delete reaches some records, because the key has changed */
+		bool		may_miss_stale_keys;	/* a warning tells of some, and records have expired */
+	}			rebuilt;
 	TkVerifierOutcome outcome;
 	Oid			failed_at;		/* a table, or Invalid */
 	int			sqlerrcode;
@@ -53,7 +63,10 @@ typedef struct TkVerifyRequest
 	X(TOPIC, "reading the topic") \
 	X(COMPARING, "comparing") \
 	X(SENDING, "sending rows") \
-	X(DELETING, "deleting keys")
+	X(DELETING, "deleting keys") \
+	X(ALTERING, "altering the topic") \
+	X(GROUPS, "waiting for consumer groups") \
+	X(REMOVING, "removing old records")
 
 typedef enum TkVerifyPhase
 {
@@ -69,6 +82,7 @@ typedef struct TkVerifyProgress
 	pid_t		caller;
 	bool		repair;			/* for auto_repair: only from its first attempt on */
 	bool		automatic;
+	bool		rebuild;
 	TimestampTz started_at;
 	int			tables_total;
 	int			tables_done;
@@ -79,6 +93,12 @@ typedef struct TkVerifyProgress
 	int64		offsets_total;
 	int64		records_read;
 } TkVerifyProgress;
+
+static inline const char *
+tk_name_verify_command(const TkVerifyProgress *progress)
+{
+	return progress->automatic ? "auto_repair" : progress->rebuild ? "rebuild" : progress->repair ? "repair" : "verify";
+}
 
 /* This needs no lock.  A repair sets these words before it looks for rows, and clears them when the worker is done. */
 static inline bool

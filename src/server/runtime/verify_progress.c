@@ -12,6 +12,7 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "server/runtime/entries.h"
 #include "server/runtime/healing.h"
 #include "server/runtime/process.h"
 #include "server/runtime/verify_progress.h"
@@ -66,6 +67,7 @@ tk_claim_verification(const TkVerifyRequest *request)
 	tk_progress.caller = request->caller;
 	tk_progress.repair = request->repair && !request->automatic;
 	tk_progress.automatic = request->automatic;
+	tk_progress.rebuild = request->rebuild;
 	tk_progress.started_at = GetCurrentTimestamp();
 
 	try_claim(request, copy);
@@ -85,7 +87,7 @@ tk_claim_verification(const TkVerifyRequest *request)
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("pipeline \"%s\" is being verified already", NameStr(copy->name)),
 				 errdetail("Process %d has called kafka.%s().", (int) copy->verifying.caller,
-						   copy->verifying.repair ? "repair" : "verify"),
+						   tk_name_verify_command(&copy->verifying)),
 				 errhint("Wait for that call, or cancel it. The view kafka.stat_progress_verify shows how far it is.")));
 	alterations_at_start = copy->alterations;
 	return copy;
@@ -101,6 +103,20 @@ tk_is_redefined(void)
 		tk_verified_entry->alterations != alterations_at_start;
 	LWLockRelease(tk_shared->lock);
 	return redefined;
+}
+
+void
+tk_restart_verified_worker(void)
+{
+	TkPipelineEntry *entry = tk_verified_entry;
+	pid_t		former = entry->pid;
+
+	TK_SET_FIELD(entry->altered, true);
+	tk_wake_worker(entry);
+	while ((entry->pid == former || entry->pid == 0 || entry->state == TK_STATE_STARTING) &&
+		   entry->state != TK_STATE_RETRYING && entry->state != TK_STATE_OFF && !tk_state_is_sticky(entry->state) &&
+		   !tk_is_redefined())
+		tk_nap(CLAIM_POLL_MS);
 }
 
 void

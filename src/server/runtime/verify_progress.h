@@ -27,6 +27,12 @@ extern void tk_release_verification(void);
 /* Has the pipeline's definition changed since then, or was it paused or dropped? */
 extern bool tk_is_redefined(void);
 
+/*
+ * Restarts the worker and waits for it, because a start creates missing topics and counts their partitions.  If the
+ * start fails, the pipeline stops or retries, and the next comparison reports why.
+ */
+extern void tk_restart_verified_worker(void);
+
 extern void tk_publish_progress(void);
 extern void tk_enter_phase(TkVerifyPhase phase);
 

@@ -610,7 +610,7 @@ add_verifying(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo 
 	{
 		put_int(&row, progress->caller);
 		put_int(&row, progress->verifier);
-		put_text(&row, progress->automatic ? "auto_repair" : progress->repair ? "repair" : "verify");
+		put_text(&row, tk_name_verify_command(progress));
 		put_time(&row, progress->started_at);
 		put_int(&row, progress->tables_total);
 		put_int(&row, progress->tables_done);

@@ -31,6 +31,7 @@
 #include "server/table/leaves.h"
 #include "server/table/sending.h"
 #include "sql/api/functions.h"
+#include "sql/api/verify.h"
 #include "sql/tables/checks.h"
 
 PG_FUNCTION_INFO_V1(tk_verify);
@@ -96,8 +97,8 @@ check_outcome(const char *pipeline, const TkVerifyRequest *request)
 				 errhint("Try again when the migration is over.")));
 }
 
-static void
-have_request_served(const char *pipeline, TkVerifyRequest *original)
+void
+tk_have_request_served(const char *pipeline, TkVerifyRequest *original)
 {
 	dsm_segment *segment = dsm_create(sizeof(TkVerifyRequest), 0);
 	TkVerifyRequest *request = memcpy(dsm_segment_address(segment), original, sizeof(TkVerifyRequest));
@@ -112,7 +113,7 @@ have_request_served(const char *pipeline, TkVerifyRequest *original)
 		restarts = request->done_until == done_until ? restarts + 1 : 0;
 	} while (request->outcome == TK_VERIFIER_AGAIN && restarts < RESTARTS_MAX);
 	check_outcome(pipeline, request);
-	original->remedy_at = request->remedy_at;
+	*original = *request;
 	dsm_detach(segment);
 }
 
@@ -270,36 +271,51 @@ report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz
 									   proposal != NULL ? " " : "", proposal != NULL ? proposal : "") : 0));
 }
 
-static void
-serve_call(FunctionCallInfo fcinfo, bool repair, bool send_expired)
+TkVerifyRequest
+tk_make_verify_request(const TkDefinition *d, FunctionCallInfo fcinfo)
 {
-	const TkDefinition *d = tk_begin_request(fcinfo, repair ? "repair()" : "verify()", false);
-	TimestampTz since = GetCurrentTimestamp();
 	TkVerifyRequest request = {
 		.database = MyDatabaseId,.catalog = tk_catalog_oid(),.pipeline_id = d->pipeline_id,.caller = MyProcPid,
 		.table = PG_ARGISNULL(1) ? InvalidOid : PG_GETARG_OID(1),
-		.repair = repair,.delete_stale = repair && !PG_ARGISNULL(2) && PG_GETARG_BOOL(2),
-		.send_expired = send_expired,
 		.memory_kb = maintenance_work_mem,.temp_file_limit = temp_file_limit
 	};
 
 	if (!PG_ARGISNULL(1))
 		check_table(d, request.table);
-	if (repair)
+	return request;
+}
+
+void
+tk_admit_verify_request(const TkDefinition *d, const TkVerifyRequest *request)
+{
+	if (request->repair)
 	{
 		Privileged	saved;
 
 		tk_begin_privileged(&saved);
-		tk_check_no_subscription_gap(d, request.table);
+		tk_check_no_subscription_gap(d, request->table);
 		tk_end_privileged(&saved);
 	}
 	if (tk_relay_verify_hook != NULL)
-		tk_relay_verify_hook(request.table);
+		tk_relay_verify_hook(request->table);
 	tk_spi_commit();
 
 	/* This says why a pipeline doesn't run. */
 	(void) tk_await_all_sent(d->name, tk_deadline_in(0));
-	have_request_served(d->name, &request);
+}
+
+static void
+serve_call(FunctionCallInfo fcinfo, bool repair, bool send_expired)
+{
+	const TkDefinition *d = tk_begin_request(fcinfo, repair ? "repair()" : "verify()", false);
+	TimestampTz since = GetCurrentTimestamp();
+	TkVerifyRequest request = tk_make_verify_request(d, fcinfo);
+
+	request.repair = repair;
+	request.delete_stale = repair && !PG_ARGISNULL(2) && PG_GETARG_BOOL(2);
+	request.send_expired = send_expired;
+	tk_admit_verify_request(d, &request);
+	tk_have_request_served(d->name, &request);
 	tk_spi_commit();
 	report_summary(d->name, &request, since);
 	SPI_finish();

@@ -28,7 +28,9 @@ our @ISA = qw(TransactionalKafka::Broker);
 my @started;
 
 my %resource  = (topic => 2, group => 3, cluster => 4, transactional_id => 5);
-my %operation = (Read => 3, Write => 4, Create => 5, Describe => 8, DescribeConfigs => 10, IdempotentWrite => 12);
+my %operation = (
+	Read => 3, Write => 4, Create => 5, Delete => 6, Alter => 7, Describe => 8, DescribeConfigs => 10, AlterConfigs => 11,
+	IdempotentWrite => 12);
 
 # SASL_PLAINTEXT takes unsigned tokens, so that tests of OAUTHBEARER need no broker of their own.
 my @defaults = (

@@ -32,7 +32,8 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 
-our @EXPORT = qw(run_sink_story);
+our @EXPORT    = qw(run_sink_story);
+our @EXPORT_OK = qw(run_story);
 
 my $top     = abs_path(dirname(__FILE__) . '/../../..');
 my $json    = JSON::XS->new->ascii;
@@ -370,10 +371,17 @@ sub stop
 	return;
 }
 
-# Tells the story in the given setups, by default in both.
 sub run_sink_story
 {
 	my ($sink, @setups) = @_;
+
+	return run_story(\&tell_story, $sink, @setups);
+}
+
+# Tells a story in the given setups, by default in both.
+sub run_story
+{
+	my ($tell, $sink, @setups) = @_;
 
 	# With several partitions a sink gets a table's records in another order than they were sent.
 	my $broker = start_broker('sink', 'num.partitions=3')->address;
@@ -395,7 +403,7 @@ sub run_sink_story
 
 		query($self->{copy}, $_) foreach 'CREATE ROLE copy LOGIN', 'CREATE DATABASE copy OWNER copy';
 		push @running, $self;
-		subtest $setup => sub { $self->tell_story };
+		subtest $setup => sub { $tell->($self) };
 		(pop @running)->stop;
 		$_->stop foreach @$self{qw(source copy)};
 	}

@@ -59,7 +59,7 @@ class RemediesTest(unittest.TestCase):
                            read("src/server/catalog/warning_hints.c") + read("src/verify/results.c"))
         names = set(re.findall(r'"(\w+)"', " ".join(names)))
         self.assertEqual(names, {"own", "move", "accept", "dismiss", "resync", "repair", "delete_stale",
-                                 "accept_expired"})
+                                 "accept_expired", "rebuild"})
         self.check([choose_remedy(warned) for kind in kinds for warned in vary(
             Warned, "shop", kind, 1, ODD, "Use ALTER TABLE at the source.", remedy=[None, *names], key=[None, ["id"]],
             topic=["t"], is_sent=[True, False], options=[{}, {"route": "outbox"}])])

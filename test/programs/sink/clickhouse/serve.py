@@ -5,10 +5,15 @@ The answer is a line of JSON with "rows", those of the script's last statement, 
 
 import json
 import sys
+from pathlib import Path
 
 from chdb import session
 
-clickhouse = session.Session(sys.argv[1])
+# By default a consumer notices a new partition only after minutes.
+config = Path(f"{sys.argv[1]}.xml")
+config.write_text("<clickhouse><kafka><topic_metadata_refresh_interval_ms>1000</topic_metadata_refresh_interval_ms>"
+                  "</kafka></clickhouse>")
+clickhouse = session.Session(f"{sys.argv[1]}?config-file={config}")
 clickhouse.query("SET output_format_json_quote_decimals = 1, date_time_output_format = 'iso'")
 for line in sys.stdin:
     try:

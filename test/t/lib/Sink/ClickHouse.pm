@@ -48,6 +48,17 @@ sub before_migration
 
 sub after_migration { return; }
 
+sub replace_key
+{
+	my ($self, $migrate) = @_;
+	my ($prices) = $self->{story}->read_recipe('tables.sql') =~ /^(CREATE TABLE prices \(.*)/ms;
+
+	$self->run_sql(join ' ', map { "DROP TABLE $_ SYNC;" } qw(prices_topic prices_feed prices));
+	$migrate->();
+	$self->run_sql($prices =~ s/^(?= +sku )/id Int64 DEFAULT JSONExtractInt(row, 'id'),/mr =~ s/ORDER BY sku/ORDER BY id/r);
+	return;
+}
+
 sub read_rows
 {
 	my ($self, $table) = @_;

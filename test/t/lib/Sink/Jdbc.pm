@@ -41,6 +41,8 @@ bootstrap.servers=$story->{broker}
 listeners=$self->{api}
 plugin.discovery=service_load
 offset.storage.file.filename=$folder/offsets
+offset.flush.interval.ms=1000
+consumer.metadata.max.age.ms=1000
 key.converter=org.apache.kafka.connect.storage.StringConverter
 value.converter=org.apache.kafka.connect.storage.StringConverter
 END
@@ -63,6 +65,21 @@ sub before_migration
 }
 
 sub after_migration { return; }
+
+sub replace_key
+{
+	my ($self, $migrate) = @_;
+	my $connector = "$self->{api}/connectors/$self->{story}{name}";
+	my $http = HTTP::Tiny->new(timeout => 60);
+
+	$http->put("$connector/stop")->{success} or die "the connector has not stopped\n";
+	wait_until { $http->get("$connector/status")->{content} =~ /"tasks":\[\]/ } 'the end of the task';
+	$migrate->();
+	query($self->{story}{copy}, 'SET ROLE copy; DROP TABLE prices; CREATE TABLE prices (id bigint PRIMARY KEY)',
+		database => 'copy');
+	$http->put("$connector/resume")->{success} or die "the connector has not resumed\n";
+	return;
+}
 
 # JSON and numbers become their text, which Perl leaves as it is.
 sub read_rows

@@ -1,0 +1,124 @@
+/*
+ * rebuilding.c
+ *	  The comparison with which kafka.rebuild() begins: may the topic's records go, and which keys need a delete first?
+ *
+ * All rows are sent afterwards, so no value is compared, and a key that has a row is right in whichever form and
+ * partition.  What is left are the "leftovers": records that are alive although their keys have no row.
+ *
+ *	a leftover that						is
+ *	another producer has written		a sign of a shared topic, if it follows the pipeline's own records
+ *	may be the only copy of its row		removed only with the caller's permission
+ *	has other key columns or types		removed without a delete, because its row may live on under a new key
+ *	is any other						deleted, as by kafka.repair()
+ */
+#include "postgres.h"
+
+#include "executor/spi.h"
+#include "utils/builtins.h"
+
+#include "protocol/pipeline.h"
+#include "server/catalog/kept_keys.h"
+#include "server/catalog/proposals.h"
+#include "server/catalog/warnings.h"
+#include "server/runtime/verify_progress.h"
+#include "verify/protected_keys.h"
+#include "verify/rebuilding.h"
+#include "verify/writers.h"
+
+void
+tk_load_archiving(TkComparison *c)
+{
+	SPI_connect();
+	c->may_have_archive = (tk_find_key_losses(tk_pipeline->definition, c->relid, c->topic) & ~TK_LOSS_KEY) != 0;
+	SPI_finish();
+	tk_load_protections(c);
+}
+
+bool
+tk_judge_leftover(TkComparison *c, const TkItem *record)
+{
+	bool		is_own = tk_is_own_record(c, record);
+	bool		has_other_shape = (record->flags & TK_ITEM_OTHER_SHAPE) != 0;
+
+	if (!is_own && tk_has_interloper(c, record))
+	{
+		c->alien_records++;
+		return false;
+	}
+	if (!c->request->delete_archived &&
+		(c->may_have_archive || !is_own || c->stale_records == NULL || (record->flags & TK_ITEM_OTHER_SOURCE) != 0))
+	{
+		c->found.protected_keys++;
+		return false;
+	}
+
+	/* A mask changes the type of a key too, but consumers must delete the value that they have in clear. */
+	if (has_other_shape || (c->masked_key == NIL && tk_has_old_key_form(c, record)))
+	{
+		c->has_former_keys = true;
+		return false;
+	}
+	return c->stale_records != NULL;
+}
+
+static void
+refuse_rebuild(const TkComparison *c, const char *detail, const char *hint)
+{
+	/* An error in the phase that reads the table would be concealed if the table has masks. */
+	tk_enter_phase(TK_PHASE_COMPARING);
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("cannot rebuild the topic of table %s", tk_qualified_name(c->relid)),
+			 errdetail_internal("%s", detail),
+			 errhint("%s", hint)));
+}
+
+void
+tk_check_rebuilding(TkComparison *c)
+{
+	const TkDefinition *d = tk_pipeline->definition;
+
+	if (c->outdated)
+		return;
+	if (c->alien_records > 0)
+		refuse_rebuild(c, psprintf("Topic \"%s\" is shared: " INT64_FORMAT " of its records are from another table, "
+								   "server or program, and a rebuild would remove them.", c->topic, c->alien_records),
+					   psprintf("Give the table a topic of its own: %s.",
+								tk_propose_table_options(d, c->relid, "{\"topic\": \"<topic>\"}")));
+	if (c->no_verdict != NULL)
+		return;
+	if (c->lacks_rows)
+		refuse_rebuild(c, psprintf("The rows of its child %s are not sent, so the topic may have their only records.",
+								   c->unsent_child),
+					   "The view kafka.warnings says why. Repeat the call when the child is sent.");
+	if (c->unsendable_rows > 0)
+		refuse_rebuild(c, psprintf(INT64_FORMAT " of its rows can't be sent, because they are too large for topic \"%s\" "
+								   "or have no form in the pipeline's format.", c->unsendable_rows, c->topic),
+					   "Correct these rows, leave out their large columns, or raise max.message.bytes in the table's "
+					   "option topic_config. Then repeat the call.");
+	if (c->found.protected_keys > 0)
+		refuse_rebuild(c, psprintf("Topic \"%s\" may have the only copy of " INT64_FORMAT " rows that the table lacks, "
+								   "as after a dropped partition or a restore.", c->topic, c->found.protected_keys),
+					   psprintf("CALL kafka.verify(%s) shows some of their keys. To lose these rows, "
+								"CALL kafka.rebuild(%s, delete_archived => true).",
+								tk_quote_arguments(d, c->relid), tk_quote_arguments(d, c->relid)));
+}
+
+void
+tk_finish_rebuilding(TkComparison *c, TkVerifyRequest *request)
+{
+	tk_check_rebuilding(c);
+	if (c->no_verdict != NULL)
+		refuse_rebuild(c, psprintf("The table can't be compared with its topic: %s.", c->no_verdict),
+					   psprintf("A rebuild needs a table with a unique key and a topic of its own. "
+								"SELECT kafka.resync(%s) sends all rows again, and removes no record.",
+								tk_quote_arguments(tk_pipeline->definition, c->relid)));
+	if (c->mendable + c->found.keys[TK_FOUND_UNSETTLED] > 0)
+		refuse_rebuild(c, "Some stale keys could not be deleted, because the table was locked or the keys kept changing.",
+					   "Repeat the call.");
+	request->rebuilt.deleted += c->deleted;
+	request->rebuilt.have_keys_moved |= c->misplaced > 0 || (c->warned_kinds & TK_WARNINGS_OF_NEW_KEYS) != 0;
+	request->rebuilt.has_former_keys |= c->has_former_keys || c->keyless_rows > 0;
+	request->rebuilt.may_miss_stale_keys |= c->lost_records &&
+		(c->warned_kinds & tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE)) != 0;
+}
