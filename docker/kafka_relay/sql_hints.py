@@ -7,6 +7,7 @@ import shlex
 from psycopg.errors import Diagnostic
 
 INSUFFICIENT_PRIVILEGE = "42501"
+DEPENDENT_OBJECTS = "2BP01"  # from a verifier: a rebuild has found archived rows
 
 # The C functions that report the messages. test/unit/relay/test_remedies.py checks that each exists.
 REPORTS_WARNINGS = "send_together"
@@ -15,10 +16,10 @@ OF_FUNCTION = {
     "tk_check_secret": 'Write "mask_key: ${MASK_KEY}" below "kafka", or mask_key into RELAY_KAFKA_SECRETS. Take the '
                        'output of "openssl rand -hex 32" as the key, and keep it.',
     "tk_await_start": '"kafka-relay status" shows the state, with its remedy.',
-    "plan_rebuild": "If you interrupt the command, you can repeat it.",
-    "await_groups": "Let them read on, or delete a group that is not used. With --force the command doesn't wait, and "
-                    "these groups may miss deletes.",
-    "tk_await_removal": "To erase those files too, repeat the command while the groups run, or with --force.",
+    "plan_rebuild": 'If you interrupt "kafka-relay rebuild", you can repeat it.',
+    "await_groups": 'Let them read on, or delete a group that is not used. "kafka-relay rebuild --force" does not '
+                    "wait, and these groups may then miss deletes.",
+    "tk_await_removal": 'To erase those files too, repeat "kafka-relay rebuild" while the groups run, or with --force.',
     "report_summary": '"kafka-relay repair <pipeline>" sends missing and different rows. Its --help explains stale '
                       "keys and expired rows.",
 }
@@ -33,8 +34,8 @@ def choose_hint(message: Diagnostic) -> str | None:
             return script
         return f"{message.message_hint}\n{script}"
 
-    if message.constraint_name == "archived_keys":
-        return '"kafka-relay verify" counts these rows as stale. To lose them, repeat the command with --delete-archived.'
+    if message.source_function == "check_outcome" and message.sqlstate == DEPENDENT_OBJECTS:
+        return '"kafka-relay verify" counts these rows as stale. To lose them, add --delete-archived.'
 
     # A plan has these warnings before "status" does, so their own hint stays.
     if message.source_function == REPORTS_WARNINGS:

@@ -2,8 +2,8 @@
  * schema_refusal.c
  *	  Says why the schema registry refuses a schema, and what the operator can do.
  *
- * The best remedy for a conflict with a subject's earlier versions is a new topic, because no consumer then meets both
- * schemas.  Another compatibility mode doesn't always help: Apicurio's registry takes a second format in no mode.
+ * Another compatibility mode settles a conflict with a subject's earlier versions, and consumers keep their topic.  Only
+ * a second format needs new subjects, because Apicurio's registry takes it in no mode.
  */
 #include "postgres.h"
 
@@ -15,8 +15,6 @@
 #include "protocol/pipeline.h"
 #include "server/catalog/proposals.h"
 #include "server/options/options.h"
-
-#define NEW_TOPIC_SUFFIX "-2"
 
 static const TkKafkaWait patience = {5000, tk_is_interrupted};
 
@@ -97,27 +95,8 @@ tk_explain_refusal(TkSchemaRefusal *refusal, TkSchemaRegistry *registry, const c
 	refusal->reason = MemoryContextStrdup(tk_pipeline->context, reason);
 }
 
-/* Would another topic give the table another subject?  The option topic would take a tenant's tag out of its keys. */
-static bool
-can_change_subject(const TkRelation *relation)
-{
-	return relation != NULL && relation->key_tag.field == NULL &&
-		tk_pipeline->options->subject_strategy != TK_SUBJECT_RECORD;
-}
-
-static char *
-propose_new_subject(const TkRelation *relation)
-{
-	char	   *options = psprintf("{\"topic\": \"%.*s" NEW_TOPIC_SUFFIX "\"}",
-								   TK_TOPIC_MAX - (int) strlen(NEW_TOPIC_SUFFIX), relation->topic);
-
-	return psprintf("Move the table and its consumers to a new topic: %s, kafka.resync(%s).",
-					tk_to_utf8(tk_propose_table_options(tk_pipeline->definition, relation->relid, options)),
-					tk_to_utf8(tk_quote_arguments(tk_pipeline->definition, relation->relid)));
-}
-
 const char *
-tk_advise_on_refusal(const TkSchemaRefusal *refusal, const TkRelation *relation)
+tk_advise_on_refusal(const TkSchemaRefusal *refusal)
 {
 	if (refusal->cause == TK_SCHEMA_ABSENT)
 		return "Register the schema, which is in the server's log.";
@@ -125,7 +104,5 @@ tk_advise_on_refusal(const TkSchemaRefusal *refusal, const TkRelation *relation)
 		return "Correct the cause.";
 	if (refusal->cause == TK_SCHEMA_OTHER_FORMAT)
 		return tk_to_utf8(tk_advise_on_second_format(tk_pipeline->definition, tk_pipeline->options, refusal->format));
-	if (can_change_subject(relation))
-		return propose_new_subject(relation);
-	return "If consumers can read the new schema, change the subject's compatibility mode.";
+	return "If consumers can read the new schema, set the subject's compatibility mode to NONE in the registry.";
 }

@@ -31,7 +31,6 @@ extern bool tk_awaits_registration(const TkKafkaError *verdict);
 extern void tk_explain_refusal(TkSchemaRefusal *refusal, TkSchemaRegistry *registry, const char *subject,
 							   const char *text, const TkKafkaError *verdict);
 
-/* relation: NULL if the schema is no table's */
-extern const char *tk_advise_on_refusal(const TkSchemaRefusal *refusal, const TkRelation *relation);
+extern const char *tk_advise_on_refusal(const TkSchemaRefusal *refusal);
 
 #endif							/* TK_SCHEMA_REFUSAL_H */

@@ -641,7 +641,7 @@ look_up(Wanted *wanted, const char *topic, TkTableTrouble *trouble)
 		return entry;
 	trouble->reason = entry->refusal.reason;
 	trouble->is_of_topic = true;
-	trouble->diagnosis = TK_BECAUSE(SCHEMA_REFUSED, tk_advise_on_refusal(&entry->refusal, wanted->relation));
+	trouble->diagnosis = TK_BECAUSE(SCHEMA_REFUSED, tk_advise_on_refusal(&entry->refusal));
 	return NULL;
 }
 

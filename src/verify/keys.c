@@ -519,7 +519,7 @@ report_verdict(TkKeyCheck *request, KeySample *sample)
 		tk_add_check_row(request, topic, "missing", difference, FIT_OPTIONS);
 	else if (sample->by_partition)
 		tk_add_check_row(request, topic, "warning", "the option partition_by may choose other partitions than it has",
-						 "Unless the topic was written with this option, give the table a new topic.");
+						 "Unless the topic was written with this option, rebuild it when the pipeline runs.");
 	else if (sample->misplaced > 0)
 		tk_add_check_row(request, topic, "missing",
 						 psprintf("%d of its newest %d records are in another partition than the pipeline would choose",

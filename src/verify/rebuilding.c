@@ -62,12 +62,12 @@ tk_judge_leftover(TkComparison *c, const TkItem *record)
 }
 
 static void
-refuse_rebuild(const TkComparison *c, const char *detail, const char *hint)
+refuse_rebuild(const TkComparison *c, int sqlstate, const char *detail, const char *hint)
 {
 	/* An error in the phase that reads the table would be concealed if the table has masks. */
 	tk_enter_phase(TK_PHASE_COMPARING);
 	ereport(ERROR,
-			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			(errcode(sqlstate),
 			 errmsg("cannot rebuild the topic of table %s", tk_qualified_name(c->relid)),
 			 errdetail_internal("%s", detail),
 			 errhint("%s", hint)));
@@ -81,23 +81,27 @@ tk_check_rebuilding(TkComparison *c)
 	if (c->outdated)
 		return;
 	if (c->alien_records > 0)
-		refuse_rebuild(c, psprintf("Topic \"%s\" is shared: " INT64_FORMAT " of its records are from another table, "
+		refuse_rebuild(c, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					   psprintf("Topic \"%s\" is shared: " INT64_FORMAT " of its records are from another table, "
 								   "server or program, and a rebuild would remove them.", c->topic, c->alien_records),
 					   psprintf("Give the table a topic of its own: %s.",
 								tk_propose_table_options(d, c->relid, "{\"topic\": \"<topic>\"}")));
 	if (c->no_verdict != NULL)
 		return;
 	if (c->lacks_rows)
-		refuse_rebuild(c, psprintf("The rows of its child %s are not sent, so the topic may have their only records.",
+		refuse_rebuild(c, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					   psprintf("The rows of its child %s are not sent, so the topic may have their only records.",
 								   c->unsent_child),
 					   "The view kafka.warnings says why. Repeat the call when the child is sent.");
 	if (c->unsendable_rows > 0)
-		refuse_rebuild(c, psprintf(INT64_FORMAT " of its rows can't be sent, because they are too large for topic \"%s\" "
+		refuse_rebuild(c, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					   psprintf(INT64_FORMAT " of its rows can't be sent, because they are too large for topic \"%s\" "
 								   "or have no form in the pipeline's format.", c->unsendable_rows, c->topic),
 					   "Correct these rows, leave out their large columns, or raise max.message.bytes in the table's "
 					   "option topic_config. Then repeat the call.");
 	if (c->found.protected_keys > 0)
-		refuse_rebuild(c, psprintf("Topic \"%s\" may have the only copy of " INT64_FORMAT " rows that the table lacks, "
+		refuse_rebuild(c, ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST,
+					   psprintf("Topic \"%s\" may have the only copy of " INT64_FORMAT " rows that the table lacks, "
 								   "as after a dropped partition or a restore.", c->topic, c->found.protected_keys),
 					   psprintf("CALL kafka.verify(%s) shows some of their keys. To lose these rows, "
 								"CALL kafka.rebuild(%s, delete_archived => true).",
@@ -109,12 +113,14 @@ tk_finish_rebuilding(TkComparison *c, TkVerifyRequest *request)
 {
 	tk_check_rebuilding(c);
 	if (c->no_verdict != NULL)
-		refuse_rebuild(c, psprintf("The table can't be compared with its topic: %s.", c->no_verdict),
+		refuse_rebuild(c, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+					   psprintf("The table can't be compared with its topic: %s.", c->no_verdict),
 					   psprintf("A rebuild needs a table with a unique key and a topic of its own. "
 								"SELECT kafka.resync(%s) sends all rows again, and removes no record.",
 								tk_quote_arguments(tk_pipeline->definition, c->relid)));
 	if (c->mendable + c->found.keys[TK_FOUND_UNSETTLED] > 0)
-		refuse_rebuild(c, "Some stale keys could not be deleted, because the table was locked or the keys kept changing.",
+		refuse_rebuild(c, ERRCODE_T_R_SERIALIZATION_FAILURE,
+					   "Some stale keys could not be deleted, because the table was locked or the keys kept changing.",
 					   "Repeat the call.");
 	request->rebuilt.deleted += c->deleted;
 	request->rebuilt.have_keys_moved |= c->misplaced > 0 || (c->warned_kinds & TK_WARNINGS_OF_NEW_KEYS) != 0;

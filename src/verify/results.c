@@ -93,7 +93,7 @@ explain_differences(const TkComparison *c)
 		return "stale keys stay, because a child may have their rows";
 	if (c->found.not_ours > 0)
 		return psprintf(INT64_FORMAT " of the stale keys are never deleted, because their records don't prove them to be this "
-						"table's keys; if they are, give the table a new topic",
+						"table's keys; if they are, rebuild the topic",
 						c->found.not_ours);
 	if (c->found.protected_keys > 0)
 		return c->found.protection;
@@ -141,13 +141,13 @@ explain_result(const TkComparison *c)
 									  "with \"toast\": \"fetch\" a repair sends them whole", c->placeholders));
 	if (c->unknown_schemas > 0)
 		add_reason(&reasons, psprintf(INT64_FORMAT " records have ids that the schema registry does not know, so "
-									  "consumers must skip them; a new topic has none", c->unknown_schemas));
+									  "consumers must skip them; a rebuild removes them", c->unknown_schemas));
 	if (c->misplaced > 0)
 		add_reason(&reasons, psprintf(INT64_FORMAT " rows have records that their deletes will miss, in another "
-									  "partition or with other bytes of the key; a new topic has none", c->misplaced));
+									  "partition or with other bytes of the key; a rebuild removes them", c->misplaced));
 	if (has_keyless_rows(c))
 		add_reason(&reasons, psprintf(INT64_FORMAT " records are from a time when the table had no key, so consumers "
-									  "must discard them; a new topic has none", c->keyless_rows));
+									  "must discard them; a rebuild removes them", c->keyless_rows));
 	if (c->tenants.has_doubt)
 		add_reason(&reasons, "the topic has keys that may be this table's from before it got new ones, but their "
 				   "records don't prove that; a new topic has none");
@@ -203,7 +203,7 @@ replace_row(const TkComparison *c)
 
 /*
  * Gives the table's warnings of these kinds a new hint, because the comparison has shown that no repair settles them.
- * advice: what helps instead, and "remedy" is its name; NULL: propose a new topic.
+ * advice: what helps instead, and "remedy" is its name; NULL: propose a rebuild.
  */
 static void
 replace_hints(const TkComparison *c, uint64 kinds, const char *remedy, const char *advice)

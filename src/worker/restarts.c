@@ -85,6 +85,8 @@ compare_surroundings(const TkDefinition *d)
 		return "there is a new signing key";
 	if (now.alterations != at_start.alterations || d->generation != tk_pipeline->definition->generation)
 		return NULL;
+	if (tk_pipeline->entry->verifying.verifier != 0 && tk_pipeline->entry->verifying.rebuild)
+		return "a rebuild has added partitions";
 	return tk_pipeline->entry->verifying.verifier != 0 ? "a repair needs a topic that is missing" :
 		"a command needs its database without connections, or its relay has a new position";
 }

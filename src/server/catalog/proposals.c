@@ -154,6 +154,14 @@ tk_propose_rebuild(const TkDefinition *d, Oid table)
 	return psprintf("CALL kafka.rebuild(%s)", tk_quote_arguments(d, table));
 }
 
+char *
+tk_advise_on_refused_type(const TkDefinition *d, Oid table)
+{
+	return psprintf("If consumers can read the new type, set the subject's compatibility mode to NONE in the registry, "
+					"and CALL kafka.resume(%s). Then %s removes the records with the old type.",
+					quote_literal_cstr(d->name), tk_propose_rebuild(d, table));
+}
+
 /* The option topic turns off the rules, and with them the key_field.  So tenants must not move to the same topic. */
 static const char *
 name_own_topic(const TkDefinition *d, Oid table)

@@ -40,7 +40,10 @@ extern char *tk_propose_hash(const TkDefinition *d, Oid table, const char *colum
 /* Renews the table's topic under its own name.  The call refuses an outbox, a table without a key and a shared topic. */
 extern char *tk_propose_rebuild(const TkDefinition *d, Oid table);
 
-/* Gives the table another topic, and sends its rows there.  This reads the table's options. */
+/* Returns whole sentences with the remedy for a column whose new type the schema registry refuses. */
+extern char *tk_advise_on_refused_type(const TkDefinition *d, Oid table);
+
+/* Gives a table that shares its topic another one, and sends its rows there.  This reads the table's options. */
 extern char *tk_propose_new_topic(const TkDefinition *d, Oid table);
 
 /* The same for all tables, in another format.  Returns NULL if rules or options keep a table in its topic. */

@@ -36,6 +36,7 @@ typedef struct Subject
 	const char *place;			/* the words that follow a step which changes the table */
 	bool		is_outbox;
 	bool		is_compressed;
+	bool		is_tenant;		/* its keys have a key_field */
 	bool		is_comparable;	/* it has a key, and no rule shares its topic without a key_field */
 } Subject;
 
@@ -86,6 +87,7 @@ describe_subject(const TkDefinition *d, const TkWarning *warning)
 
 	for (int i = 0; i < list_length(leaves) && (i == 0 || has_key); i++)
 		has_key = has_own_key(d, list_nth_oid(leaves, i));
+	subject.is_tenant = names->key_tag.field != NULL;
 	subject.is_comparable = has_key && !subject.is_outbox &&
 		(!names->chosen || names->key_tag.field != NULL || tk_given_topic(entry) != NULL);
 	return subject;
@@ -158,14 +160,10 @@ tk_make_nameless_hint(const TkDefinition *d, TkWarningKind kind, const char *rea
 
 /* Returns NULL if the usual remedy of the kind is the only one. */
 static const char *
-propose_move(const TkDefinition *d, const TkWarning *warning)
+propose_json(const TkDefinition *d)
 {
-	const char *move;
+	const char *move = tk_propose_new_format(d, "json");
 
-	if (warning->kind != TK_WARNING_VALUE_NULLED)
-		return psprintf("No repair reaches these keys, so move the table and its consumers to a new topic: %s.",
-						tk_propose_new_topic(d, warning->table));
-	move = tk_propose_new_format(d, "json");
 	return move != NULL ?
 		psprintf("JSON has a form for such values. Move all tables and their consumers to new topics: %s.", move) : NULL;
 }
@@ -203,6 +201,24 @@ place_first_step(const Subject *s, const char *step)
 	return psprintf("%.*s%s.", (int) strlen(step) - 1, step, s->place);
 }
 
+/* A rebuild would remove the records of other tables, so a table that shares its topic must leave it. */
+static TkAdvice
+propose_renewal(const TkDefinition *d, const TkWarning *warning, const Subject *s)
+{
+	TkAdvice	advice = {.traits = warning->traits};
+
+	advice.remedy = s->is_comparable && !s->is_tenant ? "rebuild" : "move";
+	if (s->is_comparable && !s->is_tenant)
+		advice.hint = tk_add_storing(d, warning->table,
+									 psprintf("%s renews the topic, because no repair reaches these keys.",
+											  tk_propose_rebuild(d, warning->table)));
+	else
+		advice.hint = psprintf("No repair reaches these keys, and only a table with a key can have a rebuild, in a topic "
+							   "that is not shared. So move the table and its consumers to a new topic: %s.",
+							   tk_propose_new_topic(d, warning->table));
+	return advice;
+}
+
 TkAdvice
 tk_choose_remedy(const TkDefinition *d, const TkWarning *warning)
 {
@@ -219,7 +235,7 @@ tk_choose_remedy(const TkDefinition *d, const TkWarning *warning)
 	{
 		tk_make_nameless_hint(d, warning->kind, warning->reason), "own", warning->traits
 	};
-	if (warning->needs_new_topic && (hint = propose_move(d, warning)) != NULL)
+	if (warning->needs_new_topic && warning->kind == TK_WARNING_VALUE_NULLED && (hint = propose_json(d)) != NULL)
 		return (TkAdvice)
 	{
 		hint, "move", warning->traits
@@ -232,6 +248,8 @@ tk_choose_remedy(const TkDefinition *d, const TkWarning *warning)
 							   tk_propose_leaving_original(d, warning->table));
 		return advice;
 	}
+	if (warning->needs_new_topic && remedy == TK_REMEDY_DELETE_STALE)
+		return propose_renewal(d, warning, &subject);
 	hint = propose_remedy(&subject, &advice);
 	storing = strcmp(advice.remedy, "dismiss") != 0 && (warning->traits & TK_TRAIT_KEYLESS_HINT) == 0 ?
 		propose_storing(d, warning->table) : NULL;

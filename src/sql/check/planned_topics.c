@@ -127,7 +127,7 @@ advise_on_refusals(const TkPlannedPipeline *pipeline, const List *plans)
 
 		(void) tk_report_row(pipeline->report, "settings of topics", TK_CHECK_OK,
 							 psprintf("%s: %s", cost->text, tk_join_first_names(cost->topics)),
-							 "Ask Kafka's administrator before the topics are created. The pipeline never alters a topic.");
+							 "Ask Kafka's administrator before the topics are created. Later only a rebuild changes their settings.");
 	}
 }
 

@@ -376,9 +376,7 @@ tk_check_field_types(const TkDescription *old, const TkDescription *new)
 						column, tk_qualified_name(after->relid)),
 				 errdetail("If the subject has the old type, a schema registry in the compatibility mode BACKWARD "
 						   "refuses the new schema, and then the table's rows can't be sent."),
-				 errhint("Move the table and its consumers to a new topic: %s. "
-						 "If the pipeline has stopped, then CALL kafka.resume(%s).",
-						 tk_propose_new_topic(after->d, after->relid), quote_literal_cstr(after->d->name))));
+				 errhint("%s", tk_advise_on_refused_type(after->d, after->relid))));
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(work);
 }

@@ -79,8 +79,7 @@ tk_check_type(const TkSentTable *table, const char *name, const TkType *before, 
 			(errmsg("pipeline \"%s\" gets an incompatible type for column \"%s\" of table %s", table->d->name, name,
 					tk_qualified_name(table->relid)),
 			 errdetail("A schema registry in the compatibility mode BACKWARD refuses the new schema, and then the table's rows can't be sent."),
-			 errhint("Move the table and its consumers to a new topic: %s.",
-					 tk_propose_new_topic(table->d, table->relid))));
+			 errhint("%s", tk_advise_on_refused_type(table->d, table->relid))));
 	return false;
 }
 

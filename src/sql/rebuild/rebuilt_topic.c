@@ -389,6 +389,10 @@ tk_alter_rebuilt_topic(TkRebuiltTopic *topic)
 		check_answer(topic, &error);
 	topic->partitions = topic->spec.partitions;
 	pfree(tk_find_rebuilt_ends(topic));
+	ereport(NOTICE,
+			(errmsg("topic \"%s\" has got more partitions", topic->name),
+			 errdetail("A running consumer finds them within its metadata.max.age.ms. "
+					   "It needs auto.offset.reset=earliest, or it skips their first records.")));
 }
 
 /* Returns NULL for the brokers' default, so that the topic goes on following that. */

@@ -2,7 +2,7 @@
  * topic_plan.c
  *	  Finds the settings with which a cluster creates a topic.
  *
- * Each hosted cluster refuses, caps or ignores other settings, and a pipeline never alters a topic.  So the settings are
+ * Each hosted cluster refuses, caps or ignores other settings, and only a rebuild alters a topic.  So the settings are
  * found by requests that only validate, whose answers have the settings that the topic would get.
  *
  * 1. The first request has only the user's options.  Its answer tells the cluster's defaults.

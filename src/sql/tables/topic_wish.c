@@ -203,20 +203,27 @@ has_keys_to_itself(const TkSentTable *table, bool is_shared)
 	return !is_shared && (!name->chosen || table->entry->settings.topic != NULL);
 }
 
-static bool
-is_kept_by_compaction(const TkSentTable *table, bool is_shared)
+bool
+tk_ends_rows_by_tombstones(const TkSentTable *table)
 {
 	Relation	root;
-	bool		is_kept;
+	bool		ends_all;
 
-	if (!tk_options_allow_compaction(table->options, table->entry) || !has_operations_of_rows(table->operations))
+	if (!sends_tombstones(table->options) || table->entry->outbox || !has_operations_of_rows(table->operations))
 		return false;
 	root = RelationIdGetRelation(table->relid);
 	if (!RelationIsValid(root))
 		return false;
-	is_kept = !is_archived_in_parts(table, root) && has_lasting_key(table, root);
+	ends_all = !is_archived_in_parts(table, root) && has_lasting_key(table, root);
 	RelationClose(root);
-	return is_kept && has_keys_to_itself(table, is_shared);
+	return ends_all;
+}
+
+static bool
+is_kept_by_compaction(const TkSentTable *table, bool is_shared)
+{
+	return tk_options_allow_compaction(table->options, table->entry) && tk_ends_rows_by_tombstones(table) &&
+		has_keys_to_itself(table, is_shared);
 }
 
 TkTopicWish

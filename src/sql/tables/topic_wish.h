@@ -40,6 +40,9 @@ extern bool tk_chooses_cleanup(const TkPipelineOptions *options, const TkTableEn
 /* Do the options let the pipeline compact the table's topic?  The table's key decides the rest.  entry may be NULL. */
 extern bool tk_options_allow_compaction(const TkPipelineOptions *options, const TkTableEntry *entry);
 
+/* Does each row that the table loses get a tombstone?  Not those of a dropped partition, for example. */
+extern bool tk_ends_rows_by_tombstones(const TkSentTable *table);
+
 /* Has the table an option for the creation of its topic?  Among tables that share a topic, such a one decides. */
 extern bool tk_has_topic_options(const TkTableEntry *entry);
 

@@ -156,8 +156,8 @@ query($node, q(CALL kafka.pause('ct')));
 add_partitions(8, 'grown');
 query($node, q(CALL kafka.resume('ct')));
 settle($node, 'ct');
-query($node, query($node, q(SELECT substring(hint FROM 'SELECT kafka.set_table.*(?=[.]$)') FROM kafka.warnings)));
+query($node, query($node, q(SELECT substring(hint FROM '^CALL kafka.rebuild[(].*?[)]') FROM kafka.warnings)));
 settle($node, 'ct');
-is(verify($node, 'ct', 'grown') . shown(), 'equal: 30 matching', 'the new topic of the hint settles the warning');
+is(verify($node, 'ct', 'grown') . shown(), 'equal: 30 matching', 'the rebuild of the hint settles the warning');
 
 done_testing();

@@ -184,7 +184,7 @@ is_stopped($node, 'sr_mode', 'failed',
 	qq(the schema registry refuses the next version of subject "$topic-value", changed size: .*/fields/)
 	  . q(.*; stopped at table "public.sr_mode"));
 like(pipeline_field($node, 'sr_mode', 'hint'),
-	qr/new topic: SELECT kafka\.set_table\('sr_mode', 'public\.sr_mode', .*kafka\.resume\('sr_mode'\)/,
+	qr/set the subject's compatibility mode to NONE .*kafka\.resume\('sr_mode'\)/,
 	'… and the best remedy');
 resume_briefly('sr_mode');
 is_stopped($node, 'sr_mode', 'failed', 'refuses the next version');

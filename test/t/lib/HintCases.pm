@@ -49,14 +49,14 @@ sub from_manual
 }
 
 my ($repair, $dismiss) = (qr/^CALL kafka.repair/, qr/dismiss_warnings/);
-my ($new_topic, $ddl) = (qr/set_table.*"topic"/, qr/^(?:ALTER|CREATE)/);
+my ($rebuild, $ddl) = (qr/^CALL kafka.rebuild/, qr/^(?:ALTER|CREATE)/);
 my $other_key = [ qr/set_table.*"key"/, \'id' ];
 my $manual_resync = from_manual('Send a table again', qr/SELECT kafka.resync\(.*?\)/);
-my $manual_topic = from_manual('Send a table again', qr/BEGIN;.*?COMMIT;/s);
+my $manual_rebuild = from_manual('Rebuild a topic', qr/CALL kafka.rebuild\(.*?\)/);
 my $manual_dismissal = from_manual('Dismiss and ignore', qr/SELECT kafka.dismiss_warnings\(.*?\)/);
 my @rows_ways = (ways => [ [$repair], [$manual_resync] ]);
 my @keys_ways = (ways => [ [$repair] ]);
-my @new_keys_ways = (ways => [ [$repair], [$manual_topic] ]);
+my @new_keys_ways = (ways => [ [$repair], [$manual_rebuild] ]);
 my @no_verdict = (result => 'no verdict');
 
 sub set_table { return "SELECT kafka.set_table(%s, '$_[0]')"; }
@@ -81,7 +81,7 @@ my @stale_keys = (
 	{ kind => 'truncated', provoke => 'TRUNCATE %t; INSERT INTO %t VALUES (3)', @keys_ways },
 	{   kind => 'truncated', name => 'keyless_truncated', create => $keyless, provoke => 'TRUNCATE %t',
 		options => { ignore_warnings => ['no_key'] }, only => 'delete',
-		ways => [ [$dismiss], [$manual_topic] ], @no_verdict },
+		ways => [ [$dismiss] ], @no_verdict },
 	{   kind => 'truncated', name => 'kept_truncated', provoke => 'TRUNCATE %t', only => 'compact',
 		ways => [ undef, [$manual_dismissal] ], result => 'different' },
 	{   kind => 'truncated', name => 'tenant_truncated', provoke => 'TRUNCATE %t',
@@ -96,7 +96,7 @@ my @stale_keys = (
 	{ kind => 'redefined', create => "$full ALTER TABLE %t ALTER v SET NOT NULL, ADD UNIQUE (v)",
 		provoke => set_table('{"key": ["v"]}'), @new_keys_ways },
 	{   kind => 'redefined', name => 'more_partitions', provoke => \&add_partition,
-		ways => [ [$new_topic] ] },
+		ways => [ [$rebuild] ] },
 	{   kind => 'key_changed', provoke => 'ALTER TABLE %t DROP CONSTRAINT %t_pkey, ADD n serial PRIMARY KEY',
 		@new_keys_ways },
 	{   kind => 'key_missing', create => $unlogged_keys, provoke => 'UPDATE %t SET id = 0 WHERE id = 1', @keys_ways },

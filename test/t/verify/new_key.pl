@@ -148,7 +148,7 @@ is(warning_kinds($node, $name), '', 'the warning is settled when no such row is 
 drop();
 
 #
-# The first hint of key_changed proposes a new topic exactly if a repair can't settle the warning.
+# The first hint of key_changed proposes a rebuild exactly if a repair can't settle the warning.
 #
 my %migrations = (
 	widened => 'ALTER TABLE %t ALTER id TYPE bigint',
@@ -171,7 +171,7 @@ foreach my $format (@{ by_tier(['avro'], [qw(json avro protobuf json_schema)]) }
 		query($node, $migrations{$migration} =~ s/%t/$table/gr);
 		my $hint = query($node, $shown);
 		repair($node, $name, $table, delete_stale => 1);
-		like($hint, query($node, $shown) ? qr/to a new topic/ : qr/^CALL kafka.repair/, "$table: the first hint");
+		like($hint, query($node, $shown) ? qr/^CALL kafka.rebuild/ : qr/^CALL kafka.repair/, "$table: the first hint");
 		follow_hint($node, $hint, [qr/./]);
 		settle($node, $name);
 		is(query($node, $shown), '', "$table: the hint settles the warning");

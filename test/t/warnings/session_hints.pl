@@ -159,9 +159,11 @@ settle($node, 'said_manual');
 like((read_bytes('said_manual2.public.grids'))[0]{value}, qr/\Q[[1,2],[3,4]]/, '... also in the format of the manual');
 is(state($node, 'said_manual') . list_kinds('said_manual'), 'running', '... which the registry accepts');
 
-follow_hint($node, (hints_of('ALTER TABLE retyped ALTER n TYPE text'))[0], [qr/set_table/]);
+follow_hint($node, (hints_of('ALTER TABLE retyped ALTER n TYPE text'))[0],
+	[ [ qr/mode to NONE/, sub { $registry->ask(PUT => 'config/said_retyped.public.retyped-value', { compatibility => 'NONE' }) } ],
+		qr/resume/, qr/rebuild/ ]);
 settle($node, 'said_retyped');
-is(scalar(read_bytes('said_retyped.public.retyped-2')), 1, 'so does a column with an incompatible type');
+is(scalar(read_bytes('said_retyped.public.retyped')), 1, 'a column with an incompatible type keeps its topic');
 is(state($node, 'said_retyped') . list_kinds('said_retyped'), 'running', '... without a warning');
 
 $node->stop;
