@@ -100,8 +100,10 @@ def send_rows(w: Warned) -> list[Step]:
 def delete_keys(w: Warned) -> list[Step]:
     if w.remedy == "own":
         return leave_second_format(w)
+    if w.remedy == "rebuild":
+        return [*store_first(w), w.run("No repair reaches these keys, so renew the topic", "rebuild")]
     if w.remedy == "move":
-        return move_table(w, "No repair reaches these keys")
+        return move_table(w, "Another table or database has this topic too")
     if w.remedy == "accept":
         return [w.dismiss("Let consumers discard what they have from records without a key. Then dismiss the warning")]
     if w.remedy == "accept_expired":

@@ -69,7 +69,14 @@ WHERE p.pipeline_id = w.pipeline_id AND (p.options ->> 'resync_after_rewrite')::
 UPDATE kafka.relay_table SET description = description || '{"lacks_type": true}'
 WHERE obstacle LIKE '%can''t have its type%' AND description #> '{missing_types, 0}' IS NULL;
 
-ALTER TABLE kafka.written_topic ADD producers bigint[], ADD producers_cluster text;
+-- A rebuild takes the place of a second topic.  If the topic is shared, the call refuses and has another hint.
+UPDATE kafka.warning w SET remedy = 'rebuild', hint = pg_catalog.format(
+	'CALL kafka.rebuild(%L, %L) renews the topic, because no repair reaches these keys.', p.name,
+	pg_catalog.format('%I.%I', n.nspname, c.relname))
+FROM kafka.pipeline p, pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+WHERE p.pipeline_id = w.pipeline_id AND c.oid = w."table" AND w.hint LIKE 'No repair reaches these keys, so move %';
+
+ALTER TABLE kafka.written_topic ADD producers bigint[], ADD producers_cluster text, ADD rebuilt_offsets bigint[];
 
 -- A dump tells where its restored pipelines ask for their originals.  secure_schema() hides the table from logical
 -- decoding, so it comes before the first row, and it would revoke the grant.

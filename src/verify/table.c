@@ -45,6 +45,7 @@
 #include "verify/group.h"
 #include "verify/protected_keys.h"
 #include "verify/reading.h"
+#include "verify/rebuilding.h"
 #include "verify/rows.h"
 #include "verify/silent.h"
 #include "verify/supplied_leaves.h"
@@ -317,6 +318,7 @@ static void
 note_topic(TkComparison *c)
 {
 	MemoryContextSwitchTo(TopTransactionContext);
+	c->rebuilt = tk_load_offsets(tk_find_written_topic(tk_pipeline->definition, c->topic), "rebuilt_offsets");
 	c->seen_kept_keys = tk_find_kept_keys(tk_pipeline->definition, c->relid, c->topic);
 	c->loses_values = (c->warned_kinds & TK_WARNING_BIT(TK_WARNING_VALUE_MISSING)) != 0 &&
 		(tk_pipeline->options->toast == TK_TOAST_FETCH || may_be_compacted(c->topic));
@@ -425,7 +427,9 @@ visit_stored_members(TkComparison *c, bool reads)
 	 */
 	PushActiveSnapshot(GetTransactionSnapshot());
 	check_automatic_repair(c);
-	if (members != NIL && c->request->automatic && c->request->delete_stale)
+	if (members != NIL && c->request->rebuild)
+		tk_load_archiving(c);
+	else if (members != NIL && c->request->automatic && c->request->delete_stale)
 		tk_load_protections(c);
 	TK_FAILPOINT(VERIFY_TABLE_LOCKED);
 	foreach(lc, tk_set_supplied_apart(c, stored))

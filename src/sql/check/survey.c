@@ -49,6 +49,7 @@
 #include "sql/auto_join/vacated.h"
 #include "sql/auto_join/wanted.h"
 #include "sql/check/advice.h"
+#include "sql/check/erasure.h"
 #include "sql/check/idle_options.h"
 #include "sql/check/lacking_requests.h"
 #include "sql/check/planned_keys.h"
@@ -403,12 +404,10 @@ look_at_tables(Survey *s)
  * ----------------------------------------------------------------
  */
 
-/* Returns the beginning of the command that grants an ACL.  Only the broker knows the principal of a login. */
 static char *
 begin_grant(const Survey *s)
 {
-	return psprintf("kafka-acls.sh --bootstrap-server %s --add --allow-principal User:<user>",
-					tk_name_bootstrap_servers(s->cluster.server));
+	return psprintf(TK_GRANT_COMMAND, tk_name_bootstrap_servers(s->cluster.server));
 }
 
 static void
@@ -762,6 +761,7 @@ look_at_topics(Survey *s, const char *prefix)
 	look_at_replicas(s, topics, n);
 	if (creates_topics(s))
 		tk_advise_on_new_topics(&s->plan, plans);
+	tk_advise_on_erasure(&s->plan, &topics[1]);
 	add_advice(s, tk_advise_on_min_insync(s->cluster.server, topics, n));
 	tk_cluster_extend(c);
 	if (topics[n - 1].refusal_code == 0 && gives_topic_options(s))
