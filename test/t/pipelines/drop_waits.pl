@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use Clones qw($REAL_PROBES);
 use ManagedSource;
 use Test::More;
 use TransactionalKafka;
@@ -62,7 +63,7 @@ subtest 'a record of produce() is sent, or its transaction fails' => sub {
 
 subtest 'a standby that is promoted beside production drops its pipeline without sending' => sub {
 	table_pipeline($node, 'dw_cloned');
-	my $clone = new_standby($node, 'clone', 'dw_cloned');
+	my $clone = new_standby($node, 'clone', 'dw_cloned', $REAL_PROBES);
 
 	$clone->promote;
 	query($clone, 'INSERT INTO dw_cloned VALUES (666)');
