@@ -202,8 +202,8 @@ read_dumped_progress(TkProgress *progress)
 	do
 	{
 		status = tk_progress_read(dumped_reader, &tk_kafka_slice, progress, &found, &error);
-		if (status == TK_KAFKA_FATAL &&
-			(error.cause == TK_CAUSE_NO_TOPIC || error.cause == TK_CAUSE_AUTHORIZATION || error.cause == TK_CAUSE_OTHER))
+		if (status == TK_KAFKA_FATAL && (error.cause == TK_CAUSE_NO_TOPIC || error.cause == TK_CAUSE_AUTHORIZATION ||
+										 error.cause == TK_CAUSE_OTHER))
 			status = TK_KAFKA_OK;
 	} while (tk_kafka_again(status, &error, deadline, DOING));
 	return found ? progress : NULL;

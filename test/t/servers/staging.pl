@@ -105,6 +105,26 @@ subtest 'a sentry is in nobody\'s way, and a template counts as an original' => 
 	$node->stop;
 } if is_check_all();
 
+subtest 'a pipeline answers between its attempts, and when it has failed' => sub {
+	my $node = new_node('troubled', $REAL_PROBES);
+
+	create_server($node);
+	table_pipeline($node, 'staged_trouble');
+	set_failpoint($node, 'recovery-start:error');
+	terminate_worker($node, 'staged_trouble');
+	await_sentry($node, 'staged_trouble');
+	is(state($node, 'staged_trouble'), 'retrying', 'a long back-off has a sentry');
+	set_failpoint($node, '');
+	query($node, 'INSERT INTO staged_trouble VALUES (2)');
+	is_sent('staged_trouble', [ 1, 2 ]);
+
+	query($node, 'ALTER TABLE staged_trouble ADD body text');
+	query($node, q(INSERT INTO staged_trouble VALUES (3, repeat('x', 20000000))));
+	await_sentry($node, 'staged_trouble');
+	is(state($node, 'staged_trouble'), 'failed', 'so has a failed pipeline');
+	$node->stop;
+} if is_check_all();
+
 subtest 'a standby is promoted for a test' => sub {
 	# Otherwise production would wait for the standby that it has lost.
 	query($production, q(SELECT kafka.alter_pipeline('staged', '{"standby_confirms": 0}')));
