@@ -66,6 +66,7 @@ static struct
 	TkVerifyRequest request;
 	TkRebuiltTopic topic;
 	List	   *seen;			/* the times (TimestampTz *) of the table's warnings and kept keys before step 2 */
+	List	   *leaves;			/* whose snapshots step 6 has requested */
 	TimestampTz started_at;
 }			rebuild;
 
@@ -107,6 +108,10 @@ describe_table(void *wish)
 	if (table->entry->outbox)
 		refuse_rebuild("The table is an outbox, whose rows are events. Consumers would get each event again.",
 					   "Let the retention of its topics remove old events.");
+	if (table->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER &&
+		(table->entry->ignored_warnings & TK_WARNING_BIT(TK_WARNING_ROWS_MISSING)) != 0)
+		refuse_rebuild("The table ignores the warning rows_missing, so the call would not notice a row that becomes a "
+					   "dead letter.", "Take rows_missing out of the table's option ignore_warnings.");
 	if (!rebuild.request.delete_archived && tk_has_topic_of_original(d, rebuild.table))
 		refuse_rebuild("The topic has records from before this database was restored.",
 					   psprintf("%s If that database is gone, CALL kafka.rebuild(%s, delete_archived => true).",
@@ -179,10 +184,12 @@ find_disturbance(void)
 		return "the table has left the topic";
 	if (unsent != NIL)
 		return tk_get_text(linitial(unsent), "reason");
-	foreach(lc, tk_sent_leaves_of(d, rebuild.table))
+	foreach(lc, rebuild.leaves)
 	{
-		if (tk_load_snapshot(d, lfirst_oid(lc))->cancelled)
-			return "the table's snapshot was cancelled";
+		const TkSnapshot *snapshot = tk_load_snapshot(d, lfirst_oid(lc));
+
+		if (snapshot->state != TK_SNAPSHOT_DONE || snapshot->cancelled)
+			return "the table's snapshot was cancelled or has begun again";
 	}
 	foreach(lc, list_warnings(tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE)))
 	{
@@ -221,7 +228,7 @@ count_known_partitions(void *partitions)
 
 /* The snapshot restarts the worker, which must not take the new policy for somebody else's change. */
 static void
-store_policy(void *unused)
+store_policy(void)
 {
 	static TkStatement update = {
 		"UPDATE kafka.written_topic SET compacted = $3 WHERE pipeline_id = $1 AND topic = $2",
@@ -231,6 +238,13 @@ store_policy(void *unused)
 	BoolGetDatum(rebuild.topic.settings.cleanup == TK_CLEANUP_COMPACT)};
 
 	(void) tk_execute(&update, values, NULL, false);
+}
+
+static void
+note_snapshot(void *unused)
+{
+	rebuild.leaves = list_copy(tk_sent_leaves_of(rebuild.d, rebuild.table));
+	store_policy();
 }
 
 /* This commits before the removal, so that no verification takes the topic's new start for the work of retention. */
@@ -372,7 +386,7 @@ send_rows(void)
 	tk_enter_phase(TK_PHASE_SENDING);
 	if (SPI_execute_with_args("SELECT kafka.resync($1, $2)", 2, types, values, NULL, false, 0) != SPI_OK_SELECT)
 		elog(ERROR, "could not request a snapshot");
-	run_in_catalog(store_policy, NULL);
+	run_in_catalog(note_snapshot, NULL);
 	tk_await_table_snapshots(rebuild.d->name, list_make1_oid(rebuild.table));
 	run_in_catalog(check_undisturbed, NULL);
 }
@@ -385,6 +399,7 @@ remove_old_records(int64 *cut)
 	tk_enter_phase(TK_PHASE_GROUPS);
 	offsets = rebuild.is_forced ? cut : tk_await_removal(&rebuild.topic, cut, pause_for_groups);
 	tk_enter_phase(TK_PHASE_REMOVING);
+	tk_check_rebuilt_topic(&rebuild.topic);
 	run_in_catalog(store_cut, cut);
 	ereport(LOG,
 			(errmsg("rebuild of pipeline \"%s\" removes the old records of topic \"%s\"", rebuild.d->name,

@@ -13,6 +13,7 @@
 
 #include "kafka/wire/kafka_admin.h"
 #include "kafka/wire/kafka_segments.h"
+#include "kafka/wire/kafka_topic_ids.h"
 #include "server/runtime/clock.h"
 #include "server/runtime/process.h"
 #include "sql/rebuild/rebuilt_topic.h"
@@ -89,6 +90,29 @@ tk_close_rebuilt_topic(TkRebuiltTopic *topic)
  * Questions
  * ----------------------------------------------------------------
  */
+
+static TkTopicId
+find_id(TkRebuiltTopic *topic)
+{
+	TkTopicId	found = {.topic = topic->name};
+	TkKafkaError error;
+
+	ASK(topic, tk_rpc_topic_ids(topic->cluster.rpc, &found, 1, &wait, &error));
+	check_answer(topic, &error);
+	return found;
+}
+
+void
+tk_check_rebuilt_topic(TkRebuiltTopic *topic)
+{
+	TkTopicId	found = find_id(topic);
+
+	if (memcmp(found.id, topic->id, TK_TOPIC_ID_SIZE) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("topic \"%s\" was deleted during its rebuild", topic->name),
+				 errhint("See the view kafka.warnings.")));
+}
 
 static bool
 has_all_ends(const TkRebuiltTopic *topic)
@@ -337,12 +361,12 @@ bool
 tk_plan_rebuilt_topic(TkRebuiltTopic *topic, TkTopicWish wish, bool may_create)
 {
 	TkTopicSurvey survey = {.topic = topic->name};
+	TkTopicId	found = find_id(topic);
 	TkKafkaError error;
 
-	ASK(topic, tk_survey_replicas(topic->cluster.rpc, &survey, 1, &wait, &error));
-	check_answer(topic, &error);
-	if ((topic->partitions = survey.partitions) <= 0)
+	if ((topic->partitions = found.partitions) <= 0)
 		return false;
+	memcpy(topic->id, found.id, TK_TOPIC_ID_SIZE);
 	ASK(topic, tk_survey_reading(topic->cluster.rpc, &survey, 1, &wait, &error));
 	check_answer(topic, &error);
 	read_settings(topic, &survey);

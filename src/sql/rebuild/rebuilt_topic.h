@@ -24,6 +24,7 @@ typedef struct TkRebuiltTopic
 	TkCluster	cluster;		/* its server and user */
 
 	TkKafkaConf *conf;
+	unsigned char id[TK_TOPIC_ID_SIZE];
 	int			partitions;		/* that it has */
 	TkTopicSpec spec;			/* the partitions and settings that it is to get */
 	TkTopicSettings settings;	/* with those of "spec" */
@@ -56,6 +57,9 @@ extern void tk_find_rebuilt_groups(TkRebuiltTopic *topic);
 
 /* Has the partition a committed record from "first" up to before "end"?  Also true while a transaction is open there. */
 extern bool tk_has_rebuilt_records(TkRebuiltTopic *topic, int partition, int64 first, int64 end);
+
+/* Raises an error if the topic was deleted since the plan, because its offsets then name other records. */
+extern void tk_check_rebuilt_topic(TkRebuiltTopic *topic);
 
 /* Removes all that each partition has before its offset. */
 extern void tk_remove_rebuilt_records(TkRebuiltTopic *topic, const int64 *offsets);

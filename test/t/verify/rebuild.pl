@@ -170,6 +170,14 @@ commit_all_read(broker(), 'renew-slow', 'renew.public.people');
 $call->{run}->finish;
 like($call->{errors}, qr/ERROR:  the rebuild of topic \S+ was disturbed/, 'a TRUNCATE during the call ends it');
 is(ops_of('people') . ' ' . warning_kinds($node, 'people'), 'r1 r1 truncated', 'the records and the warning stay');
-is(state_between_starts($node, 'renew'), 'running', 'the pipeline runs');
+
+# The offsets of the cut must not be applied to another topic of the same name.
+commit_offsets(broker(), 'renew-old', 'renew.public.old', 0 => 0);
+$call = start_rebuild('old');
+await_notice($call, qr/"renew-old"/);
+KafkaRequest::delete_topic(broker(), 'renew.public.old');
+wait_until { !KafkaRequest::make_topic(broker(), 'renew.public.old', 1) } 'the new topic';
+$call->{run}->finish;
+like($call->{errors}, qr/ERROR: .* was deleted during its rebuild/, 'a deleted topic ends the call');
 
 done_testing();
