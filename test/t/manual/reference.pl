@@ -205,7 +205,7 @@ SQL
 my @samples = ('["' . (POSIX::uname())[1] . '"]', '"id IS NOT NULL"', split ' ', <<'END');
 true false 2 "id" "at" "n" "12min" "2MB" "all" "json" "string" ["id"] ["insert"] ["op"] ["replaced"]
 {"id":"other"} {"payload":"omit"} {"retention.ms":"1000000"} {"database":"shop"} {"tombstones":true}
-[{"pattern":"x","mask":"omit"}] [{"pattern":"x","options":{}}] [{"pattern":"x","topic":"y"}]
+[{"pattern":".*[.]n","mask":"omit"}] [{"pattern":"x","options":{}}] [{"pattern":"x","topic":"y"}]
 END
 my $of_table = q(SELECT %s FROM kafka.pipeline_table WHERE "table" = '%s'::regclass);
 my %resets = (
