@@ -289,7 +289,9 @@ try_listing_tables(void *arg)
 static TkPatternReview
 make_review(const Trial *trial, const char *item, const char *pattern)
 {
-	return (TkPatternReview) {.item = item,.patterns = list_make1(pstrdup(pattern)),.names = trial->tables};
+	TkPatternReview review = {.item = item,.patterns = list_make1(pstrdup(pattern)),.names = trial->tables};
+
+	return review;
 }
 
 static void

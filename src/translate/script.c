@@ -247,7 +247,10 @@ tk_write_script(const TkConnector *c, const char *server)
 	rows = lappend(rows, write_comment("Assumptions and differences:", lcons(ISOLATION_NOTE, list_copy(c->notes))));
 	rows = list_concat(rows, c->preparations);
 
-	/* The connector's patterns count as applied.  tk_report_idle_pattern() has warned of those that match nothing. */
+	/*
+	 * The connector's patterns count as applied.  tk_report_idle_pattern() has warned of those that match
+	 * nothing.
+	 */
 	if (has_option(c, "column_rules") || has_option(c, "exclude"))
 		rows = lappend(rows, pstrdup("SET transactional_kafka.check_patterns = off;"));
 	if (c->lacks_slot)

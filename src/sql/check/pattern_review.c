@@ -107,12 +107,14 @@ void
 tk_review_table_patterns(const TkPlannedPipeline *pipeline, const TkPipelineOptions *applied)
 {
 	const TkPipelineOptions *options = pipeline->options;
+	TkPatternReview include = {.patterns = options->include};
+	TkPatternReview expect = {.patterns = options->expect};
 	TkPatternReview exclude = {.patterns = options->exclude,.may_refuse = applied != NULL};
 
 	exclude.applied = applied != NULL ? applied->exclude : NIL;
-	review_option(pipeline, "include", (TkPatternReview) {.patterns = options->include}, false);
+	review_option(pipeline, "include", include, false);
 	review_option(pipeline, "exclude", exclude, false);
-	review_option(pipeline, "expect", (TkPatternReview) {.patterns = options->expect}, false);
+	review_option(pipeline, "expect", expect, false);
 }
 
 static bool
@@ -196,7 +198,7 @@ static void
 add_ruled_columns(TkPatternReview *review, const TkSentTable *table)
 {
 	List	   *columns = table->entry->outbox ? NIL : review->may_refuse ?
-		tk_find_column_masks(table->d, table->relid, table->entry) : tk_list_columns(table->relid);
+	tk_find_column_masks(table->d, table->relid, table->entry) : tk_list_columns(table->relid);
 	ListCell   *above;
 	ListCell   *lc;
 
