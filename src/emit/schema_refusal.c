@@ -104,5 +104,5 @@ tk_advise_on_refusal(const TkSchemaRefusal *refusal)
 		return "Correct the cause.";
 	if (refusal->cause == TK_SCHEMA_OTHER_FORMAT)
 		return tk_to_utf8(tk_advise_on_second_format(tk_pipeline->definition, tk_pipeline->options, refusal->format));
-	return "If consumers can read the new schema, set the subject's compatibility mode to NONE in the registry.";
+	return "If consumers can read the new schema, " TK_LENIENT_SUBJECT ".";
 }

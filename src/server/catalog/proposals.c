@@ -157,8 +157,8 @@ tk_propose_rebuild(const TkDefinition *d, Oid table)
 char *
 tk_advise_on_refused_type(const TkDefinition *d, Oid table)
 {
-	return psprintf("If consumers can read the new type, set the subject's compatibility mode to NONE in the registry, "
-					"and CALL kafka.resume(%s). Then %s removes the records with the old type.",
+	return psprintf("If consumers can read the new type, " TK_LENIENT_SUBJECT ", and CALL kafka.resume(%s). "
+					"Then %s removes the records with the old type.",
 					quote_literal_cstr(d->name), tk_propose_rebuild(d, table));
 }
 

@@ -12,6 +12,7 @@
 #include "server/catalog/catalog.h"
 
 #define TK_OTHER_KEY "{\"key\": [\"<column>\"]}"
+#define TK_LENIENT_SUBJECT "set the subject's compatibility mode to NONE (in Apicurio's registry also the global one)"
 
 /* Returns the first arguments of a call for this table, such as 'shop', 'public.orders'. */
 extern char *tk_quote_arguments(const TkDefinition *d, Oid table);

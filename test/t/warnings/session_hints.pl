@@ -145,8 +145,7 @@ query($node, <<'SQL');
 CREATE TABLE grids (id int PRIMARY KEY, grid int[][]); INSERT INTO grids VALUES (1, '{{1,2},{3,4}}');
 CREATE TABLE retyped (id int PRIMARY KEY, n int); INSERT INTO retyped VALUES (1, 1);
 SQL
-create_pipeline($node, "said_$_", tables => [$_], options => { format => 'avro', topic_partitions => 1 })
-  foreach qw(grids retyped);
+create_pipeline($node, 'said_grids', tables => ['grids'], options => { format => 'avro', topic_partitions => 1 });
 follow_warning_hint($node, 'grids', 'value_nulled', [qr/alter_pipeline/]);
 settle($node, 'said_grids');
 is_deeply([ map { value($_)->{after}{grid} } consume('said_grids-2.public.grids') ], [ [ [ 1, 2 ], [ 3, 4 ] ] ],
@@ -159,9 +158,14 @@ settle($node, 'said_manual');
 like((read_bytes('said_manual2.public.grids'))[0]{value}, qr/\Q[[1,2],[3,4]]/, '... also in the format of the manual');
 is(state($node, 'said_manual') . list_kinds('said_manual'), 'running', '... which the registry accepts');
 
+# In Apicurio's registry a subject can't be more lenient than the whole registry.
+my $lenient = SchemaRegistry->new;
+my $set_mode = sub { $lenient->ask(PUT => 'config/said_retyped.public.retyped-value', { compatibility => $_[0] }) };
+create_server($node, name => 'lenient', options => { 'schema.registry.url' => $lenient->url });
+create_pipeline($node, 'said_retyped', server => 'lenient', tables => ['retyped'], options => { format => 'avro' });
+$set_mode->('BACKWARD');
 follow_hint($node, (hints_of('ALTER TABLE retyped ALTER n TYPE text'))[0],
-	[ [ qr/mode to NONE/, sub { $registry->ask(PUT => 'config/said_retyped.public.retyped-value', { compatibility => 'NONE' }) } ],
-		qr/resume/, qr/rebuild/ ]);
+	[ [ qr/mode to NONE/, sub { $set_mode->('NONE') } ], qr/resume/, qr/rebuild/ ]);
 settle($node, 'said_retyped');
 is(scalar(read_bytes('said_retyped.public.retyped')), 1, 'a column with an incompatible type keeps its topic');
 is(state($node, 'said_retyped') . list_kinds('said_retyped'), 'running', '... without a warning');
