@@ -51,11 +51,13 @@ sub after_migration { return; }
 sub replace_key
 {
 	my ($self, $migrate) = @_;
-	my ($prices) = $self->{story}->read_recipe('tables.sql') =~ /^(CREATE TABLE prices \(.*)/ms;
+	my ($prices) = $self->{story}->read_recipe('tables.sql') =~ /^(CREATE TABLE prices \(.*?;)/ms;
 
-	$self->run_sql(join ' ', map { "DROP TABLE $_ SYNC;" } qw(prices_topic prices_feed prices));
+	$prices =~ s/^(?= +sku )/id Int64 DEFAULT JSONExtractInt(row, 'id'),/m;
+	$self->run_sql('DETACH TABLE prices_topic SYNC');
 	$migrate->();
-	$self->run_sql($prices =~ s/^(?= +sku )/id Int64 DEFAULT JSONExtractInt(row, 'id'),/mr =~ s/ORDER BY sku/ORDER BY id/r);
+	$self->run_sql('RENAME TABLE prices TO old_prices; ' . $prices =~ s/ORDER BY sku/ORDER BY id/r);
+	$self->run_sql('ATTACH TABLE prices_topic');
 	return;
 }
 
