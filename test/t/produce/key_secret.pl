@@ -46,8 +46,10 @@ SQL
 CREATE SCHEMA kafka;
 CREATE TABLE kafka.produce_key (key_id int, key bytea, created_at timestamptz);
 SQL
-	has_no_key((wait_until { query($node, 'TABLE kafka.produce_key', database => 'mirror') } 'the initial copy'),
-		'nor does an initial copy have them', @source);
+	is(query($node, 'SELECT count(*) FROM pg_subscription_rel', database => 'mirror'), 0,
+		'a subscriber does not copy the seeds');
+	has_no_key(query($node, 'COPY kafka.produce_key TO STDOUT', @source), "nor does another program's copy have keys",
+		@source);
 	query($node, 'DROP SUBSCRIPTION seeds', database => 'mirror');
 	fails_with($node, 'ALTER PUBLICATION seeds ADD TABLE kafka.key_secret', qr/cannot add relation|is not a table/,
 		'the secret cannot be published', 'source');
