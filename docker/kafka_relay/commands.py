@@ -196,8 +196,7 @@ class CommandLine:
         add_yes(parser)
 
         parser = self.add("rebuild", "daily:rebuild", "renew a table's topic under its own name",
-                          "The topic gets the table's partitions and settings and all rows, and loses its older "
-                          "records.", "shop orders")
+                          "The topic gets its settings and all rows, and loses its older records.", "shop orders")
         add_pipeline(parser)
         parser.add_argument("table", metavar="TABLE", type=parse_name, help="the table whose topic is renewed")
         add_switch(parser, "--delete-archived", "also delete rows that may exist only in the topic")

@@ -1,0 +1,59 @@
+# "kafka-relay rebuild" asks first, and its messages name switches. "plan" names the topics without a deadline.
+use strict;
+use warnings;
+
+use Container;
+use KafkaRequest ();
+use ManagedSource;
+use Rebuild qw(list_ops);
+use Test::More;
+use TransactionalKafka;
+
+my $source    = new_source('source');
+my $container = Container->new('relay', { URL => address_of($source), BROKERS => broker() });
+my $relay     = $container->{node};
+my $topic     = 'renewed.public.parted';
+my $undated   = qr/erasure: deleted rows may stay for more than 30 days in these topics: renewed.public.audit\n.*kafka-relay rebuild/;
+
+sub run { return $container->run_script([@_]); }
+
+query($source, <<'SQL');
+CREATE TABLE audit (id int PRIMARY KEY);
+CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE parted_1 PARTITION OF parted FOR VALUES IN (1); CREATE TABLE parted_2 PARTITION OF parted FOR VALUES IN (2);
+INSERT INTO parted VALUES (1), (2);
+SQL
+$container->write_file(<<'END');
+name: renewed
+source:
+  url: ${URL}
+  include: public\..*
+kafka:
+  bootstrap.servers: ${BROKERS}
+pipelines:
+  renewed:
+    topic_partitions: 1
+    tables:
+      audit: {topic_config: {retention.ms: -1}}
+END
+like(run('plan'), $undated, 'the first plan names the topic without a deadline');
+$container->start;
+$container->health_becomes(qr/^0: healthy/, 'the container is healthy');
+consume_until($topic, 2);
+like(run('plan'), $undated, 'a plan without changes names that topic too');
+
+KafkaRequest::add_partitions(broker(), $topic, 2) == 0 or die "topic $topic has got no partitions";
+wait_until { query($relay, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'redefined')) } 'the warning';
+like(run(qw(status --all)), qr/kafka-relay rebuild renewed public.parted/, 'status proposes a rebuild for more partitions');
+
+query($source, 'DROP TABLE parted_1');
+catch_up($relay);
+like(run(qw(rebuild renewed parted)), qr/^1: .*such as Spark/s, 'the command needs a yes');
+like(run(qw(rebuild renewed parted --yes)), qr/^3: .*only copy of 1 rows.*--delete-archived/s, 'an archived row needs a switch');
+is(list_ops($topic), 'r1 r2', 'the refused command has changed nothing');
+like(run(qw(rebuild renewed parted --yes --delete-archived)), qr/^0: .*is rebuilt/s, 'the switch lets the command go on');
+is(list_ops($topic), 'r2', 'the topic has only the living row');
+is(query($relay, 'SELECT count(*) FROM kafka.warnings'), 0, 'no warning is left');
+$container->kill_all;
+
+done_testing();
