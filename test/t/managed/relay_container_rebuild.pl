@@ -33,10 +33,11 @@ kafka:
 pipelines:
   renewed:
     topic_partitions: 1
+    auto_repair: off
     tables:
       audit: {topic_config: {retention.ms: -1}}
 END
-like(run('plan'), $undated, 'the first plan names the topic without a deadline');
+like(run('plan', Container::list_stage_settings()), $undated, 'the first plan names the topic without a deadline');
 $container->start;
 $container->health_becomes(qr/^0: healthy/, 'the container is healthy');
 consume_until($topic, 2);
