@@ -83,7 +83,7 @@ tk_check_rebuilding(TkComparison *c)
 	if (c->alien_records > 0)
 		refuse_rebuild(c, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   psprintf("Topic \"%s\" is shared: " INT64_FORMAT " of its records are from another table, "
-								   "server or program, and a rebuild would remove them.", c->topic, c->alien_records),
+								"server or program, and a rebuild would remove them.", c->topic, c->alien_records),
 					   psprintf("Give the table a topic of its own: %s.",
 								tk_propose_table_options(d, c->relid, "{\"topic\": \"<topic>\"}")));
 	if (c->no_verdict != NULL)
@@ -91,18 +91,18 @@ tk_check_rebuilding(TkComparison *c)
 	if (c->lacks_rows)
 		refuse_rebuild(c, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   psprintf("The rows of its child %s are not sent, so the topic may have their only records.",
-								   c->unsent_child),
+								c->unsent_child),
 					   "The view kafka.warnings says why. Repeat the call when the child is sent.");
 	if (c->unsendable_rows > 0)
 		refuse_rebuild(c, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   psprintf(INT64_FORMAT " of its rows can't be sent, because they are too large for topic \"%s\" "
-								   "or have no form in the pipeline's format.", c->unsendable_rows, c->topic),
+								"or have no form in the pipeline's format.", c->unsendable_rows, c->topic),
 					   "Correct these rows, leave out their large columns, or raise max.message.bytes in the table's "
 					   "option topic_config. Then repeat the call.");
 	if (c->found.protected_keys > 0)
 		refuse_rebuild(c, ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST,
 					   psprintf("Topic \"%s\" may have the only copy of " INT64_FORMAT " rows that the table lacks, "
-								   "as after a dropped partition or a restore.", c->topic, c->found.protected_keys),
+								"as after a dropped partition or a restore.", c->topic, c->found.protected_keys),
 					   psprintf("CALL kafka.verify(%s) shows some of their keys. To lose these rows, "
 								"CALL kafka.rebuild(%s, delete_archived => true).",
 								tk_quote_arguments(d, c->relid), tk_quote_arguments(d, c->relid)));
