@@ -66,7 +66,7 @@ sub parse_yaml
 sub run_command
 {
 	my ($line) = @_;
-	my $result = $container->run_shell($line =~ /^kafka-relay (?:repair|resync|recreate)\b/ ? "$line --yes" : $line);
+	my $result = $container->run_shell($line =~ /^kafka-relay (?:rebuild|repair|resync|recreate)\b/ ? "$line --yes" : $line);
 
 	$result =~ /^[045]: / or die "$line: $result";
 	return;
