@@ -38,6 +38,15 @@ metrics:
     values:
       - wal_until_slot_lost_bytes
     query_ref: transactional_kafka
+  - metric_name: transactional_kafka_wal_room_bytes
+    type: gauge
+    help: WAL that can still be written before the pipeline must give way
+    key_labels:
+      - datname
+      - pipeline
+    values:
+      - wal_room_bytes
+    query_ref: transactional_kafka
   - metric_name: transactional_kafka_transactions_total
     type: counter
     help: Transactions that Kafka has committed
@@ -283,6 +292,27 @@ metrics:
     values:
       - left_out
     query_ref: transactional_kafka_changes
+  - metric_name: transactional_kafka_wal_hindered
+    type: gauge
+    help: 1 if the pipeline must give way and cannot
+    key_labels:
+      - datname
+      - pipeline
+      - obstacle
+    values:
+      - hindered
+    query_ref: transactional_kafka_wal
+  - metric_name: transactional_kafka_versions_lost
+    type: gauge
+    help: 1 if the pipeline has a warning versions_lost
+    key_labels:
+      - datname
+      - pipeline
+      - since
+      - until
+    values:
+      - lost
+    query_ref: transactional_kafka_versions
   - metric_name: transactional_kafka_failover_unsafe
     type: gauge
     help: Always 1; without a problem there is no series
@@ -427,7 +457,7 @@ metrics:
 queries:
   - query_name: transactional_kafka
     query: |
-      SELECT datname, pipeline, lag_seconds, lag_bytes, retained_wal_bytes, wal_until_slot_lost_bytes,
+      SELECT datname, pipeline, lag_seconds, lag_bytes, retained_wal_bytes, wal_until_slot_lost_bytes, wal_room_bytes,
         transactions_total, records_total, record_bytes_total, dead_letters_total,
         rejected_messages_total, queued_records, checkpoints_total, failed_checkpoints_total,
         measured_checkpoints_total, checkpoint_flush_seconds_total,
@@ -447,6 +477,15 @@ queries:
   - query_name: transactional_kafka_changes
     query: |
       SELECT datname, pipeline, coalesce(left_out_tables, '') AS tables, (left_out_tables IS NOT NULL)::integer AS left_out
+      FROM kafka.metrics
+  - query_name: transactional_kafka_wal
+    query: |
+      SELECT datname, pipeline, coalesce(wal_obstacle, '') AS obstacle, (wal_obstacle IS NOT NULL)::integer AS hindered
+      FROM kafka.metrics
+  - query_name: transactional_kafka_versions
+    query: |
+      SELECT datname, pipeline, coalesce(versions_lost_since::text, '') AS since,
+        coalesce(versions_lost_until::text, '') AS until, (versions_lost_since IS NOT NULL)::integer AS lost
       FROM kafka.metrics
   - query_name: transactional_kafka_failover
     query: |

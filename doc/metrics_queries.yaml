@@ -2,7 +2,7 @@
 
 transactional_kafka:
   query: |
-    SELECT datname, pipeline, lag_seconds, lag_bytes, retained_wal_bytes, wal_until_slot_lost_bytes,
+    SELECT datname, pipeline, lag_seconds, lag_bytes, retained_wal_bytes, wal_until_slot_lost_bytes, wal_room_bytes,
       transactions_total, records_total, record_bytes_total, dead_letters_total,
       rejected_messages_total, queued_records, checkpoints_total, failed_checkpoints_total,
       measured_checkpoints_total, checkpoint_flush_seconds_total,
@@ -31,6 +31,9 @@ transactional_kafka:
     - wal_until_slot_lost_bytes:
         usage: GAUGE
         description: WAL that can still be written before the slot may be lost; none without max_slot_wal_keep_size
+    - wal_room_bytes:
+        usage: GAUGE
+        description: WAL that can still be written before the pipeline must give way
     - transactions_total:
         usage: COUNTER
         description: Transactions that Kafka has committed
@@ -153,6 +156,46 @@ transactional_kafka_changes:
     - left_out:
         usage: GAUGE
         description: 1 if the pipeline runs, but leaves out changes of tables that it should send
+
+transactional_kafka_wal:
+  query: |
+    SELECT datname, pipeline, coalesce(wal_obstacle, '') AS obstacle, (wal_obstacle IS NOT NULL)::integer AS hindered
+    FROM kafka.metrics
+  metrics:
+    - datname:
+        usage: LABEL
+        description: Database of the pipeline
+    - pipeline:
+        usage: LABEL
+        description: Name of the pipeline
+    - obstacle:
+        usage: LABEL
+        description: Why
+    - hindered:
+        usage: GAUGE
+        description: 1 if the pipeline must give way and cannot
+
+transactional_kafka_versions:
+  query: |
+    SELECT datname, pipeline, coalesce(versions_lost_since::text, '') AS since,
+      coalesce(versions_lost_until::text, '') AS until, (versions_lost_since IS NOT NULL)::integer AS lost
+    FROM kafka.metrics
+  metrics:
+    - datname:
+        usage: LABEL
+        description: Database of the pipeline
+    - pipeline:
+        usage: LABEL
+        description: Name of the pipeline
+    - since:
+        usage: LABEL
+        description: Begin of the time
+    - until:
+        usage: LABEL
+        description: End of the time
+    - lost:
+        usage: GAUGE
+        description: 1 if the pipeline has a warning versions_lost
 
 # Each series is something that a failover would lack. A server without standbys has one, which says so.
 transactional_kafka_failover:

@@ -263,6 +263,7 @@ REMEDIES: dict[str, Remedy] = {
     "topic_shared": accept("Stop the other database's pipeline, and delete its rows as stale keys. Then dismiss the "
                            "warning"),
     "topic_expires": stop_expiry,
+    "versions_lost": accept("Tell the consumers that need each change. Then dismiss the warning"),
     "metadata_lost": accept("Let consumers skip these records. Then dismiss the warning"),
     "value_nulled": mend_nulled_value,
     "invalid_bytes": lambda w: [Step("Convert the values to UTF-8 at the source, or store them as bytea."),

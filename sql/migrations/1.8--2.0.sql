@@ -9,6 +9,8 @@ ALTER TABLE kafka.pipeline ADD old_defaults jsonb,
 ALTER TABLE kafka.relay ADD old_defaults jsonb;
 ALTER TABLE kafka.relay ALTER old_defaults SET DEFAULT '{}';
 
+ALTER TABLE kafka.written_topic ADD expires boolean;
+
 -- These functions get more columns.  The views need the old ones until they are replaced, so finish.sql drops them.
 DO $$
 DECLARE
@@ -25,6 +27,7 @@ DROP FUNCTION IF EXISTS kafka.relay_check_heir(kafka.pipeline, pg_lsn);
 -- Version 1 has stored only the texts of a state, and has completed the calls in a hint when it showed that.  A gap
 -- without a position gets the end of what this server has sent, as in src/worker/worker.c.
 ALTER TABLE kafka.pipeline_state ADD sticky_cause text, ADD sticky_position pg_lsn;
+ALTER TABLE kafka.pipeline_state ADD gave_way boolean NOT NULL DEFAULT false;
 UPDATE kafka.pipeline_state s SET
 	sticky_cause = CASE WHEN sticky_state IN ('development', 'upgraded') THEN sticky_state
 		WHEN sticky_hint LIKE '%"adopt": true%' THEN 'needs_adoption'

@@ -13,6 +13,7 @@ DECLARE
 		create_pipeline, create_pipeline_if_not_exists, create_relay, dismiss_warnings, drop_pipeline,
 		drop_pipeline_if_exists, drop_relay, end_transaction, failpoints, from_debezium, headers_in, headers_out,
 		headers_recv, headers_send, is_granted, live, live_checkpoints, live_decoding, live_metrics, live_on_server,
+		live_wal,
 		live_progress, live_redrive, live_relay, live_snapshots, live_verifying, pause, prepare_source_sql, produce,
 		published, published_masks, rebuild, release_source, remove_table, repair, repair_expired, resume, resync,
 		resync_relay, resync_where, serialize, set_headers, set_table, skip, stat_reset, transactions, unmask, verify,

@@ -386,6 +386,8 @@ tk_note_cleanup(TkTopicRoute *route, const TkTopicSettings *settings)
 		return;
 	route->compacted = settings->cleanup == TK_CLEANUP_COMPACT;
 	route->keeps_history = tk_keeps_table(settings, 1);
+	route->knows_expiry = true;
+	route->expires = tk_records_expire(settings);
 	check_planned_history(route, settings);
 }
 

@@ -39,6 +39,8 @@ typedef struct TkTopicRoute
 	bool		asked;			/* Kafka was asked for the topic's limits */
 	size_t		max_batch;		/* its max.message.bytes; 0: not known */
 	bool		compacted;		/* it takes no record without a key; false also if that is not known */
+	bool		knows_expiry;	/* Kafka has told the next field */
+	bool		expires;		/* its records have a retention */
 	bool		keeps_history;	/* it is compacted as a pipeline does that: with a least lag, and no retention */
 	int64		planned_history;	/* the lag that we have asked for, until Kafka has confirmed it; or 0 */
 	size_t		easy;			/* a record whose key and value are smaller is not too large */

@@ -288,8 +288,8 @@ void
 tk_committables_load(int32 pipeline_id, XLogRecPtr confirmed, int64 held, TkCommittables *result)
 {
 	static TkStatement statement = {
-		"SELECT checkpoint_id, end_lsn, state, attempt FROM kafka.checkpoint "
-		"WHERE pipeline_id = $1 ORDER BY checkpoint_id", 1, {INT4OID}, NULL
+		"SELECT checkpoint_id, end_lsn, state, attempt, gave_way FROM kafka.checkpoint "
+		"JOIN kafka.pipeline_state USING (pipeline_id) WHERE pipeline_id = $1 ORDER BY checkpoint_id", 1, {INT4OID}, NULL
 	};
 	Datum		key = Int32GetDatum(pipeline_id);
 	uint64		n = tk_execute(&statement, &key, NULL, false);
@@ -314,7 +314,7 @@ tk_committables_load(int32 pipeline_id, XLogRecPtr confirmed, int64 held, TkComm
 		if (strcmp(state, "aborted") == 0)
 			continue;
 		result->newest = id;
-		if (strcmp(state, "committed") == 0 || end_lsn <= confirmed)
+		if (strcmp(state, "committed") == 0 || (end_lsn <= confirmed && !DatumGetBool(tk_result_value(row, 5))))
 			result->committed = id;
 	}
 	result->next_attempt = last_id > result->committed ? last_attempt + 1 : 1;
@@ -393,6 +393,7 @@ tk_committable_settle(int32 pipeline_id, int64 held, XLogRecPtr confirmed, bool 
 					  const char *reason)
 {
 	static TkStatement statement = {
+		"WITH judged AS (UPDATE kafka.pipeline_state SET gave_way = false WHERE pipeline_id = $1 AND gave_way) "
 		"UPDATE kafka.checkpoint SET state = CASE WHEN checkpoint_id <= $2 THEN 'committed' ELSE 'aborted' END, "
 		"committed_at = CASE WHEN checkpoint_id <= $2 THEN pg_catalog.clock_timestamp() END, "
 		"outcome = CASE WHEN checkpoint_id > $2 THEN CASE WHEN NOT $6 THEN 'replayed' END "
@@ -407,6 +408,20 @@ tk_committable_settle(int32 pipeline_id, int64 held, XLogRecPtr confirmed, bool 
 	if (reason != NULL)
 		values[3] = CStringGetTextDatum(reason);
 	tk_execute(&statement, values, reason ? NULL : "   n  ", false);
+}
+
+/* What the slot has proved so far is written into the row. */
+void
+tk_committable_give_way(int32 pipeline_id, XLogRecPtr confirmed)
+{
+	static TkStatement statement = {
+		"WITH first_time AS (UPDATE kafka.pipeline_state SET gave_way = true WHERE pipeline_id = $1 AND NOT gave_way "
+		"RETURNING true) UPDATE kafka.checkpoint SET state = 'committed', committed_at = prepared_at FROM first_time "
+		"WHERE pipeline_id = $1 AND state = 'prepared' AND end_lsn <= $2", 2, {INT4OID, LSNOID}, NULL
+	};
+	Datum		values[2] = {Int32GetDatum(pipeline_id), LSNGetDatum(confirmed)};
+
+	tk_execute(&statement, values, NULL, false);
 }
 
 void

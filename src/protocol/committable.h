@@ -63,4 +63,10 @@ extern void tk_committable_adopt(int32 pipeline_id, int retained, int64 checkpoi
 /* Moves each row to its place after a change of retained_checkpoints.  If two have the same place the newer one stays. */
 extern void tk_committable_rearrange(int32 pipeline_id, int retained);
 
+/*
+ * The slot is about to move from "confirmed" without Kafka (worker/shedder.c).  Until tk_committable_settle() its position
+ * then doesn't prove that a prepared checkpoint has committed.
+ */
+extern void tk_committable_give_way(int32 pipeline_id, XLogRecPtr confirmed);
+
 #endif							/* TK_COMMITTABLE_H */

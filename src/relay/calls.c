@@ -115,25 +115,10 @@ require_supervisor(void)
 				 errhint("Raise max_worker_processes and restart the server.")));
 }
 
-/* What the supervisor and the apply worker have said before is outdated. */
 static void
 hand_over_to_supervisor(void)
 {
-	TkRelayEntry *entry = tk_lock_relay_entry();
-
-	if (entry != NULL)
-	{
-		entry->state.passed = InvalidXLogRecPtr;
-		entry->state.committed_at = entry->state.applied_at = 0;
-		entry->state.heartbeat = entry->state.error.sqlerrcode = 0;
-		entry->state.trouble = (TkRelayTrouble)
-		{
-			.state = "starting",.cause = TK_BECAUSE_RELAY_STARTING
-		};
-		entry->state.survey = entry->state.yield = true;
-		entry->state.is_replaced = false;
-		tk_unlock_relay_entry();
-	}
+	tk_forget_stream_state();
 	tk_unlock_relay(TK_RELAY_WORK);
 	require_supervisor();
 }

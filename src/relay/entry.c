@@ -105,6 +105,26 @@ tk_unlock_relay_entry(void)
 	LWLockRelease(relays->lock);
 }
 
+void
+tk_forget_stream_state(void)
+{
+	TkRelayEntry *entry = tk_lock_relay_entry();
+
+	if (entry != NULL)
+	{
+		entry->state.passed = InvalidXLogRecPtr;
+		entry->state.committed_at = entry->state.applied_at = 0;
+		entry->state.heartbeat = entry->state.error.sqlerrcode = 0;
+		entry->state.trouble = (TkRelayTrouble)
+		{
+			.state = "starting",.cause = TK_BECAUSE_RELAY_STARTING
+		};
+		entry->state.survey = entry->state.yield = true;
+		entry->state.is_replaced = false;
+		tk_unlock_relay_entry();
+	}
+}
+
 bool
 tk_read_relay_state(TkRelayState *state)
 {

@@ -156,4 +156,7 @@ extern uint32 tk_peek_accepted_time(void);
 		} \
 	} while (0)
 
+/* The relay has another stream or definition, so what the supervisor and the apply worker have said is outdated. */
+extern void tk_forget_stream_state(void);
+
 #endif							/* TK_RELAY_ENTRY_H */

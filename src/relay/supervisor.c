@@ -27,6 +27,7 @@
 #include "relay/meeting.h"
 #include "relay/ranges/reader.h"
 #include "relay/ranges/turn.h"
+#include "relay/renewal.h"
 #include "relay/restored.h"
 #include "relay/settings.h"
 #include "relay/source.h"
@@ -256,7 +257,7 @@ follow_source(void)
 		}
 		TK_SET_RELAY_STATE(has_demand, false);
 		begin_transaction();
-		if (!has_same_subscription())
+		if (!has_same_subscription() || tk_renew_invalidated_slot(relay))
 			return;
 		if (tk_has_source_objects() && tk_now_us() >= update_us)
 		{

@@ -59,8 +59,8 @@ typedef struct WrittenTopic
 	char		cluster[TK_CLUSTER_ID_SIZE];	/* where it has that id; "": not known */
 	int			partitions;		/* 0: not known */
 	TkCleanup	cleanup;
-	bool		policy_was_polled;	/* by this process */
-	bool		expires;		/* it had a retention then */
+	bool		knows_expiry;
+	bool		expires;		/* it had a retention when it was last asked about */
 	bool		config_denied;	/* brokers log each refusal, so this process doesn't ask again */
 	TkTopicChange change;		/* until that is stored */
 } WrittenTopic;
@@ -184,23 +184,24 @@ note_partitions(WrittenTopic *topic, TkTopicRoute *route, int partitions)
 	note_unstored(topic);
 }
 
-/* The catalog doesn't tell whether a compacted topic has a retention too, so only an earlier poll shows a new one. */
+/* The rows of a release before 2.0 don't tell whether a compacted topic has a retention too. */
 static void
 note_cleanup(WrittenTopic *topic, const TkTopicId *answer)
 {
 	bool		kept_rows = topic->cleanup == TK_CLEANUP_COMPACT &&
-	(topic->policy_was_polled ? !topic->expires : answer->settings.cleanup == TK_CLEANUP_DELETE);
+	(topic->knows_expiry ? !topic->expires : answer->settings.cleanup == TK_CLEANUP_DELETE);
 
 	if (answer->settings.cleanup == TK_CLEANUP_UNKNOWN)
 		return;
 	topic->change.newly_compacted |= topic->cleanup == TK_CLEANUP_DELETE &&
 		answer->settings.cleanup == TK_CLEANUP_COMPACT;
 	topic->change.newly_expires |= kept_rows && tk_records_expire(&answer->settings);
-	if (answer->settings.cleanup != topic->cleanup || topic->change.newly_expires)
+	if (answer->settings.cleanup != topic->cleanup || !topic->knows_expiry ||
+		topic->expires != tk_records_expire(&answer->settings))
 		note_unstored(topic);
 	topic->cleanup = answer->settings.cleanup;
 	topic->expires = tk_records_expire(&answer->settings);
-	topic->policy_was_polled = true;
+	topic->knows_expiry = true;
 }
 
 /* The broker enforces a lower limit, and the start after its refusal asks for it (refusal.c). */
@@ -376,6 +377,8 @@ tk_learn_topic_ids(const char *const *topics, int n)
 		{
 			topic->partitions = route->to.partitions;
 			topic->cleanup = route->compacted ? TK_CLEANUP_COMPACT : TK_CLEANUP_DELETE;
+			topic->knows_expiry = route->knows_expiry || route->keeps_history;
+			topic->expires = route->expires;
 		}
 	}
 	ask_for_ids(ids, unknown, false);
@@ -403,13 +406,14 @@ static void
 store_topic(WrittenTopic *topic)
 {
 	static TkStatement update = {
-		"UPDATE kafka.written_topic SET id = $3, partitions = $4, compacted = $5, cluster = $6, "
+		"UPDATE kafka.written_topic SET id = $3, partitions = $4, compacted = $5, cluster = $6, expires = $7, "
 		"rebuilt_offsets = CASE WHEN id = $3 THEN rebuilt_offsets END WHERE pipeline_id = $1 AND topic = $2",
-		6, {INT4OID, TEXTOID, UUIDOID, INT4OID, BOOLOID, TEXTOID}, NULL
+		7, {INT4OID, TEXTOID, UUIDOID, INT4OID, BOOLOID, TEXTOID, BOOLOID}, NULL
 	};
-	Datum		values[6] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), CStringGetTextDatum(topic->name),
+	Datum		values[7] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), CStringGetTextDatum(topic->name),
 		UUIDPGetDatum(&topic->id), Int32GetDatum(topic->partitions), BoolGetDatum(topic->cleanup == TK_CLEANUP_COMPACT),
-	CStringGetTextDatum(topic->cluster)};
+	CStringGetTextDatum(topic->cluster), BoolGetDatum(topic->expires)};
+	const char *nulls = topic->cleanup == TK_CLEANUP_UNKNOWN ? "    n n" : !topic->knows_expiry ? "      n" : NULL;
 
 	if (topic->change.loss != NULL)
 		log_change(topic, topic->change.loss);
@@ -422,7 +426,7 @@ store_topic(WrittenTopic *topic)
 		log_change(topic, "has got a retention");
 	memset(&topic->change, 0, sizeof(topic->change));
 	if (topic->told)
-		(void) tk_execute(&update, values, topic->cleanup == TK_CLEANUP_UNKNOWN ? "    n " : NULL, false);
+		(void) tk_execute(&update, values, nulls, false);
 }
 
 static void
@@ -568,7 +572,7 @@ void
 tk_compare_topic_ids(TkRpc *connections)
 {
 	static TkStatement load = {
-		"SELECT topic, id, partitions, compacted, cluster FROM kafka.written_topic "
+		"SELECT topic, id, partitions, compacted, cluster, expires FROM kafka.written_topic "
 		"WHERE pipeline_id = $1 AND topic <> $2",
 		2, {INT4OID, TEXTOID}, NULL
 	};
@@ -583,8 +587,8 @@ tk_compare_topic_ids(TkRpc *connections)
 	{
 		HeapTuple	tuple = SPI_tuptable->vals[row];
 		WrittenTopic *topic = enter_topic(SPI_getvalue(tuple, SPI_tuptable->tupdesc, 1));
-		Datum		columns[5];
-		bool		nulls[5];
+		Datum		columns[6];
+		bool		nulls[6];
 
 		heap_deform_tuple(tuple, SPI_tuptable->tupdesc, columns, nulls);
 		topic->told = !nulls[1];
@@ -593,6 +597,8 @@ tk_compare_topic_ids(TkRpc *connections)
 		topic->partitions = DatumGetInt32(columns[2]);
 		if (!nulls[3])
 			topic->cleanup = DatumGetBool(columns[3]) ? TK_CLEANUP_COMPACT : TK_CLEANUP_DELETE;
+		topic->knows_expiry = !nulls[5];
+		topic->expires = DatumGetBool(columns[5]);
 		text_to_cstring_buffer(DatumGetTextPP(columns[4]), topic->cluster, sizeof(topic->cluster));
 	}
 	(void) tk_catalog_commit();

@@ -8,6 +8,12 @@ AS 'MODULE_PATHNAME', 'tk_live_metrics' LANGUAGE C STRICT VOLATILE PARALLEL UNSA
 COMMENT ON FUNCTION kafka.live_metrics() IS
 'what shared memory knows of the pipelines of all databases; see the view kafka.metrics';
 
+CREATE FUNCTION kafka.live_wal(OUT database oid, OUT pipeline name, OUT room_bytes bigint, OUT obstacle text,
+	OUT lost_since timestamptz, OUT lost_until timestamptz)
+RETURNS SETOF record
+AS 'MODULE_PATHNAME', 'tk_live_wal' LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION kafka.live_wal() IS 'the room for the WAL of the pipelines of all databases; see the view kafka.metrics';
+
 CREATE VIEW kafka.metrics WITH (security_barrier) AS
 SELECT p.database AS datname, p.pipeline, p.state, p.reason, p.hint,
 	extract(epoch FROM p.lag_time)::double precision AS lag_seconds,
@@ -24,11 +30,13 @@ SELECT p.database AS datname, p.pipeline, p.state, p.reason, p.hint,
 	l.spilled_bytes AS large_transaction_spilled_bytes, l.warnings, l.toast_fetches AS toast_fetches_total,
 	l.toast_misses AS toast_misses_total, l.repetitions AS repetitions_total, v.differences AS verified_differences,
 	extract(epoch FROM pg_catalog.clock_timestamp() - v.verified_at)::double precision AS verification_age_seconds,
-	p.blocked_by, p.left_out_tables, p.cause
+	p.blocked_by, p.left_out_tables, p.cause, w.room_bytes AS wal_room_bytes, w.obstacle AS wal_obstacle,
+	w.lost_since AS versions_lost_since, w.lost_until AS versions_lost_until
 FROM kafka.server_pipelines p
 	JOIN pg_catalog.pg_database d ON d.datname = p.database
 	JOIN kafka.live_verifying() v ON v.database = d.oid AND v.pipeline = p.pipeline
 	JOIN kafka.live_metrics() m ON m.database = d.oid AND m.pipeline = p.pipeline
+	JOIN kafka.live_wal() w ON w.database = d.oid AND w.pipeline = p.pipeline
 	JOIN kafka.live_decoding() l ON l.database = d.oid AND l.pipeline = p.pipeline;
 COMMENT ON VIEW kafka.metrics IS
 'What exporters collect of the pipelines of all databases of this server. Counters (_total) begin with 0 at a start of the server and after kafka.stat_reset().';
@@ -46,6 +54,10 @@ COMMENT ON COLUMN kafka.metrics.lag_bytes IS 'WAL that is flushed and not known 
 COMMENT ON COLUMN kafka.metrics.retained_wal_bytes IS 'WAL that the server keeps for the replication slot of the pipeline';
 COMMENT ON COLUMN kafka.metrics.wal_until_slot_lost_bytes IS
 'WAL that can still be written before the slot may be lost; none without max_slot_wal_keep_size';
+COMMENT ON COLUMN kafka.metrics.wal_room_bytes IS 'WAL that can still be written before the pipeline must give way';
+COMMENT ON COLUMN kafka.metrics.wal_obstacle IS 'Why it must give way and cannot; none otherwise';
+COMMENT ON COLUMN kafka.metrics.versions_lost_since IS 'Begin of the time that its warnings versions_lost name';
+COMMENT ON COLUMN kafka.metrics.versions_lost_until IS 'End of that time';
 COMMENT ON COLUMN kafka.metrics.transactions_total IS 'Transactions that Kafka has committed';
 COMMENT ON COLUMN kafka.metrics.records_total IS 'Records that Kafka has committed';
 COMMENT ON COLUMN kafka.metrics.record_bytes_total IS 'Keys and values of the records that Kafka has committed';

@@ -28,7 +28,8 @@ CREATE TABLE kafka.pipeline_state (
 							-- changes, until that server starts again
 	restored_at timestamptz,			-- when resume() has adopted a restored or cloned definition
 	sticky_cause text,				-- a name in src/server/cause_list.h
-	sticky_position pg_lsn				-- the one that the remedy gives to accept_position()
+	sticky_position pg_lsn,				-- the one that the remedy gives to accept_position()
+	gave_way boolean NOT NULL DEFAULT false		-- the slot may have passed a prepared checkpoint that Kafka lacks
 ) WITH (fillfactor = 50);
 ALTER TABLE kafka.pipeline_state ENABLE ROW LEVEL SECURITY, ALTER sticky_reason SET STATISTICS 0;
 

@@ -14,6 +14,7 @@ CREATE TABLE kafka.written_topic (
 	first_offsets bigint[],				-- where each partition ended before this row; NULL = empty, or not known
 	producers bigint[],				-- in the progress topic's row: Kafka's ids of the pipeline's producers
 	producers_cluster text,				-- the cluster that has given them these ids
+	expires boolean,				-- its records had a retention when it was last asked about; NULL = not known
 	rebuilt_offsets bigint[],			-- the records from here on are the whole table; NULL = it was never rebuilt
 	PRIMARY KEY (pipeline_id, topic)
 );

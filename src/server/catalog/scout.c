@@ -30,6 +30,7 @@
 #include "server/runtime/healing.h"
 #include "server/runtime/process.h"
 #include "server/runtime/slot.h"
+#include "server/runtime/wal_room.h"
 #include "server/table/sending.h"
 
 /* How long a session waits for a scout.  A scout that couldn't get a lock is repeated after 2 s and more. */
@@ -147,6 +148,19 @@ publish_verifications(const TkDefinition *d, TkPipelineEntry *entry)
 	tk_publish_verified(entry, DatumGetInt64(tk_result_value(0, 1)), DatumGetTimestampTz(tk_result_value(0, 2)));
 }
 
+static void
+publish_lost_versions(const TkDefinition *d, TkPipelineEntry *entry)
+{
+	static TkStatement span = {
+		"SELECT min(since), max(latest) FROM kafka.warning WHERE pipeline_id = $1 AND kind = 'versions_lost'",
+		1, {INT4OID}, NULL
+	};
+	Datum		value = Int32GetDatum(d->pipeline_id);
+
+	(void) tk_execute(&span, &value, NULL, false);
+	tk_publish_lost_versions(entry, DatumGetTimestampTz(tk_result_value(0, 1)), DatumGetTimestampTz(tk_result_value(0, 2)));
+}
+
 /* Publishes the definition of one pipeline in the registry. */
 static void
 publish_definition(const TkDefinition *d)
@@ -196,6 +210,7 @@ publish_definition(const TkDefinition *d)
 		return;
 	publish_left_out(d, entry);
 	publish_verifications(d, entry);
+	publish_lost_versions(d, entry);
 }
 
 void

@@ -45,6 +45,7 @@ typedef enum TkRemedy
 	X(SENT_OTHERWISE, "sent_otherwise", TK_REMEDY_DISMISS) \
 	X(TOPIC_SHARED, "topic_shared", TK_REMEDY_DISMISS) \
 	X(TOPIC_EXPIRES, "topic_expires", TK_REMEDY_DISMISS) \
+	X(VERSIONS_LOST, "versions_lost", TK_REMEDY_DISMISS) \
 	X(METADATA_LOST, "metadata_lost", TK_REMEDY_DISMISS) \
 	X(VALUE_NULLED, "value_nulled", TK_REMEDY_RESYNC) \
 	X(INVALID_BYTES, "invalid_bytes", TK_REMEDY_RESYNC) \

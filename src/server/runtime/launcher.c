@@ -27,7 +27,8 @@
  *
  * The launcher also watches how much WAL the pipelines' slots retain, and logs
  * a warning while that grows.  Nobody else would notice this for a pipeline
- * without a process.
+ * without a process.  When that WAL has no more room, it starts a shedder in
+ * place of the worker (wal_room.c).
  *
  * If one of these processes crashes, only time is lost, because the next one
  * reads everything again.
@@ -77,6 +78,7 @@
 #include "server/runtime/slot.h"
 #include "server/runtime/subscriptions.h"
 #include "server/runtime/upgraded.h"
+#include "server/runtime/wal_room.h"
 
 #define BACKOFF_FIRST_MS 1000
 #define BACKOFF_LAST_MS 30000
@@ -515,6 +517,7 @@ tend_pipeline(int index, int64 now, BackgroundWorkerHandle **handle)
 	char		name[BGW_MAXLEN];
 	pid_t		pid;
 	bool		start = false;
+	bool		sheds = false;
 	bool		no_worker;
 	int64		delay = -1;
 
@@ -564,6 +567,11 @@ tend_pipeline(int index, int64 now, BackgroundWorkerHandle **handle)
 			(void) errand_to(entry->database);
 			delay = 0;
 		}
+		else if (tk_take_shedder_order(entry))
+		{
+			start = sheds = true;
+			entry->launched_us = now;
+		}
 		else if (entry->wanted && !tk_state_is_sticky(entry->state) && !awaits_predecessor(entry))
 		{
 			if (entry->failures > 0 && entry->retry_us == 0)
@@ -579,6 +587,8 @@ tend_pipeline(int index, int64 now, BackgroundWorkerHandle **handle)
 				delay = now >= entry->retry_us ? EXIT_LOOK_MS : tk_ms_until(entry->retry_us);
 		}
 	}
+	if (start)
+		entry->wal_room.has_shedder = sheds;
 	extra[0] = (int32) entry->database;
 	extra[1] = entry->pipeline_id;
 	LWLockRelease(tk_shared->lock);
@@ -598,12 +608,14 @@ tend_pipeline(int index, int64 now, BackgroundWorkerHandle **handle)
 	if (*handle != NULL)
 		pfree(*handle);
 	*handle = NULL;
-	if (start_process(name, name, "tk_pipeline_main", Int32GetDatum(index), extra, handle))
+	if (sheds)
+		snprintf(name, BGW_MAXLEN, "transactional_kafka shedder %s", NameStr(entry->name));
+	if (start_process(name, name, sheds ? "tk_shedder_main" : "tk_pipeline_main", Int32GetDatum(index), extra, handle))
 		return BACKOFF_FIRST_MS;
 
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	entry->launched_us = 0;
-	no_worker = !expects_free_slot();
+	no_worker = !sheds && !expects_free_slot();
 	entry->no_worker = no_worker;
 	entry->failures += no_worker;
 	LWLockRelease(tk_shared->lock);
@@ -796,6 +808,7 @@ void
 tk_launcher_main(Datum arg)
 {
 	BackgroundWorkerHandle **handles;
+	bool		reloaded = false;
 
 	pqsignal(SIGHUP, SignalHandlerForConfigReload);
 	pqsignal(SIGTERM, die);
@@ -820,8 +833,11 @@ tk_launcher_main(Datum arg)
 	{
 		int64		now = tk_now_us();
 		int64		timeout = follow_primary(now);
-		int64		delay;
+		int64		delay = tk_watch_wal_room(now, reloaded);
 
+		reloaded = false;
+		if (delay >= 0)
+			timeout = timeout < 0 ? delay : Min(timeout, delay);
 		collect_requests();
 		send_scout(now);
 		for (int i = 0; i < tk_shared->nentries; i++)
@@ -858,6 +874,7 @@ tk_launcher_main(Datum arg)
 			if (tk_mode != mode)
 				switch_on();
 			wal_look_us = 0;
+			reloaded = true;
 		}
 	}
 }

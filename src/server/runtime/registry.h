@@ -146,8 +146,10 @@ typedef struct TkWalRoom
 	XLogRecPtr	start;			/* the oldest WAL that the slot keeps */
 	XLogRecPtr	disk_goal;		/* it should keep none before this position; Invalid: the disk has room */
 	XLogRecPtr	limit_goal;		/* likewise for max_slot_wal_keep_size */
+	int64		generation;		/* of the definition at that time */
 	bool		was_warned;
 	bool		is_ordered;		/* the next process is a shedder */
+	bool		has_shedder;	/* the present one is, if there is any */
 
 	/* The last shedder has left these. */
 	int64		shed_us;		/* when it has ended */

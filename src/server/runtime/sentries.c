@@ -122,7 +122,8 @@ describe_duty(const TkPipelineEntry *entry)
 static bool
 needs_sentry(const TkPipelineEntry *entry, const Post *post, int64 now)
 {
-	if (!entry->in_use || entry->gone || entry->restored || entry->progress_topic[0] == '\0' || tk_has_process(entry))
+	if (!entry->in_use || entry->gone || entry->restored || entry->progress_topic[0] == '\0' ||
+		(tk_has_process(entry) && !entry->wal_room.has_shedder))
 		return false;
 	if (!entry->wanted || tk_state_is_sticky(entry->state))
 		return true;

@@ -128,19 +128,6 @@ warn_of_publication(const TkDefinition *d)
 						 tk_propose_pipeline_options(d, "{\"set_replica_identity\": true}"))));
 }
 
-/* Tells the user how much WAL the slot may retain, while nothing has happened yet. */
-static void
-tell_of_retained_wal(const char *name)
-{
-	if (max_slot_wal_keep_size_mb < 0 && !tk_is_developing())
-		ereport(NOTICE,
-				(errmsg("the WAL that pipeline \"%s\" retains is not limited", name),
-				 errdetail("While Kafka can't be reached or the pipeline is stopped, the server keeps the unsent "
-						   "changes in pg_wal until the disk is full, because max_slot_wal_keep_size is -1."),
-				 errhint("Set max_slot_wal_keep_size to a size that fits the disk. If the pipeline needs more, "
-						 "it stops as slot_lost, and Kafka never gets its unsent changes.")));
-}
-
 /* Calls that name no pipeline were written when there was only one. */
 static void
 tell_of_other_pipeline(const TkDefinition *d)
@@ -456,7 +443,6 @@ create_pipeline(FunctionCallInfo fcinfo)
 	if (start != NULL)
 		tk_set_start_point(start, d, choices);
 
-	tell_of_retained_wal(name);
 	tell_of_timeouts(options, name);
 
 	if (later)

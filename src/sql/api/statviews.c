@@ -42,6 +42,7 @@ PG_FUNCTION_INFO_V1(tk_live_decoding);
 PG_FUNCTION_INFO_V1(tk_live_verifying);
 PG_FUNCTION_INFO_V1(tk_stat_reset);
 PG_FUNCTION_INFO_V1(tk_live_metrics);
+PG_FUNCTION_INFO_V1(tk_live_wal);
 
 /* A row of the result that is being filled */
 #define MAX_COLUMNS 40
@@ -181,12 +182,15 @@ add_holdup(const TkPipelineEntry *e, TkHoldup first, const char *reason, TkDiagn
 	return both;
 }
 
-/* Several things may be wrong with a pipeline that runs. */
+/* Several things may be wrong with a pipeline. */
 static TkHoldup
 explain_all(const TkPipelineEntry *e, const TkStats *stats)
 {
 	TkHoldup	all = explain_state(e, stats);
 
+	if (e->wal_room.obstacle[0] != '\0')
+		all = add_holdup(e, all, psprintf("it can't give up its WAL, which has no more room: %s", e->wal_room.obstacle),
+						 TK_BECAUSE(CANNOT_GIVE_WAY));
 	if (e->state != TK_STATE_RUNNING)
 		return all;
 	if (e->blockage.cause != TK_BECAUSE_NOTHING)
@@ -589,6 +593,28 @@ Datum
 tk_live_metrics(PG_FUNCTION_ARGS)
 {
 	return return_rows_of(fcinfo, InvalidOid, add_metrics);
+}
+
+static void
+add_wal(const TkPipelineEntry *entry, const TkStats *stats, ReturnSetInfo *set)
+{
+	const TkWalRoom *room = &entry->wal_room;
+	Row			row = {0};
+
+	put_value(&row, ObjectIdGetDatum(entry->database), false);
+	put_value(&row, NameGetDatum(&entry->name), false);
+	put_value(&row, Int64GetDatum(Max(room->bytes, 0)), !room->is_measured);
+	put_text(&row, room->obstacle[0] != '\0' ? room->obstacle : NULL);
+	put_time(&row, room->lost_since);
+	put_time(&row, room->lost_until);
+	end_row(&row, set);
+}
+
+/* SQL: kafka.live_wal() → setof record: the room for each pipeline's WAL, for the view kafka.metrics */
+Datum
+tk_live_wal(PG_FUNCTION_ARGS)
+{
+	return return_rows_of(fcinfo, InvalidOid, add_wal);
 }
 
 static void

@@ -127,6 +127,8 @@ measure_wal_mb(void)
 }
 
 /*
+ * A pipeline gives way by itself, so a limit matters only for the changes that no repair restores.
+ *
  * Only a checkpoint enforces max_slot_wal_keep_size, so pg_wal can exceed it by about max_wal_size.  The proposed limit
  * leaves half of the spare space to tables on the same disk.  It is never less than the present WAL, or following the
  * hint could cost an existing slot.
@@ -150,11 +152,12 @@ advise_on_disk(void)
 	if (max_slot_wal_keep_size_mb >= 0 && max_slot_wal_keep_size_mb <= wal_mb + spare_mb)
 		return make_advice("disk", found, NULL);
 
-	found = psprintf("%s, so it can be full before max_slot_wal_keep_size limits the WAL", found);
+	found = psprintf("%s, so it can be full before max_slot_wal_keep_size limits the WAL of changes that no repair "
+					 "restores, such as events", found);
 	if (spare_mb <= 0)
 		return make_advice("disk", found, "Enlarge the disk. It has less free space than max_wal_size.");
 	limit = psprintf("'" INT64_FORMAT "MB'", Min(wal_mb + spare_mb / 2, INT_MAX));
-	return make_advice("disk", found, psprintf("Set a limit that fits the disk: %s",
+	return make_advice("disk", found, psprintf("To lose such changes rather than stop the server, set a limit: %s",
 											   tk_propose_setting("max_slot_wal_keep_size", limit, false)));
 }
 

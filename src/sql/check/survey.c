@@ -239,11 +239,7 @@ look_at_server(Survey *s)
 		add_row(s, "wal_level", TK_CHECK_OK, GetConfigOption("wal_level", false, false), NULL);
 	look_at_limit(s, "max_replication_slots", count_slots(), max_replication_slots);
 	look_at_workers(s);
-	if (max_slot_wal_keep_size_mb < 0)
-		add_row(s, "max_slot_wal_keep_size", TK_CHECK_WARNING, "while Kafka is away, the server keeps all WAL until the disk is full",
-				"Set the limit that the row \"disk\" proposes. A pipeline that needs more WAL than that stops as slot_lost.");
-	else
-		add_row(s, "max_slot_wal_keep_size", TK_CHECK_OK, GetConfigOption("max_slot_wal_keep_size", false, false), NULL);
+	add_row(s, "max_slot_wal_keep_size", TK_CHECK_OK, GetConfigOption("max_slot_wal_keep_size", false, false), NULL);
 	if (passes(s, "role", check_role))
 		add_row(s, "role", TK_CHECK_OK, psprintf("%s may create pipelines", GetUserNameFromId(GetUserId(), false)), NULL);
 	look_at_transactions(s);

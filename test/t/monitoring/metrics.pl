@@ -89,7 +89,7 @@ SQL
 		foreach my $column (@columns)
 		{
 			is($column->{description}, $comments{ $column->{name} }, "$name: $column->{name} is described as in the view")
-			  if $query->{query} =~ /FROM kafka\.metrics\s*$/ && $column->{name} !~ /^(info|blocked|tables|left_out)$/;
+			  if $query->{query} =~ /FROM kafka\.metrics\s*$/ && $column->{name} !~ /^(info|blocked|tables|left_out|obstacle|hindered|since|until|lost)$/;
 			isnt($column->{description} // '', '', "$name: $column->{name} has a description");
 			is($column->{usage}, $column->{name} =~ /_total$/ ? 'COUNTER' : 'GAUGE', "$name: $column->{name} is named as its type demands")
 			  if $column->{usage} ne 'LABEL';
@@ -98,7 +98,7 @@ SQL
 	query($node, 'UPDATE kafka.relay_table SET doubt = NULL, retry_at = NULL');
 	my ($all) = grep { $_->{name} eq 'transactional_kafka' } exporter_queries();
 	is_deeply([ sort map { $_->{name} } @{ $all->{columns} } ],
-		[ sort grep { !/^(state|cause|reason|hint|blocked_by|left_out_tables)$/ } keys %comments ],
+		[ sort grep { !/^(state|cause|reason|hint|blocked_by|left_out_tables|wal_obstacle|versions_lost_\w+)$/ } keys %comments ],
 		'no number of the view is left out');
 
 	my ($open) = grep { $_->{name} eq 'transactional_kafka_open' } exporter_queries();

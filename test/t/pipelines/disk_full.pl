@@ -9,6 +9,7 @@ use Kcat qw(kcat_read);
 use Launcher qw(freeze_launcher);
 use Test::More;
 use TransactionalKafka;
+use WalRoom;
 
 my $disk = $ENV{TK_SMALL_DISK} || '';
 my ($blocks) = -d $disk ? `df --output=size,target '$disk'` =~ /^\s*(\d+)\s+\Q$disk\E$/m : ();
@@ -174,5 +175,55 @@ is_sent('wal', \@committed);
 query($other, "INSERT INTO wal VALUES ($n + 1)");
 is_sent('wal', [ @committed, $n + 1 ]);
 $other->stop;
+system 'rm', '-rf', glob "$disk/*";
+
+#
+# Kafka is away, and the WAL of two pipelines would fill the disk. They give way when 16 MB are left.
+#
+my $tight = new_small_node('tight', "client_min_messages = error\n", start => 0);
+my @names = qw(tight_a tight_b);
+
+sub on_tight { return query($tight, $_[0]); }
+sub count_lost { return on_tight(q{SELECT count(*) FROM kafka.warnings WHERE kind = 'versions_lost'}); }
+
+sub await_room
+{
+	wait_until { on_tight('CHECKPOINT; SELECT min(wal_room_bytes) > 0 FROM kafka.metrics') eq 't' } 'room for the WAL';
+	return;
+}
+
+move_to_disk($tight, 'pg_wal');
+$tight->start;
+create_server($tight);
+foreach my $name (@names)
+{
+	on_tight("CREATE TABLE $name (id int PRIMARY KEY, n int); INSERT INTO $name VALUES (1, 0), (2, 0)");
+	create_pipeline($tight, $name, tables => [$name]);
+}
+on_tight(q{ALTER SERVER kafka OPTIONS (SET "bootstrap.servers" '127.0.0.1:} . PostgreSQL::Test::Cluster::get_free_port() . "')");
+wait_for_state($tight, $_, 'retrying') foreach @names;
+on_tight(q{SELECT pg_create_physical_replication_slot('foreign_slot', true);
+	SELECT kafka.alter_pipeline('tight_b', '{"auto_repair": "rows"}')});
+on_tight("INSERT INTO $_ VALUES (3, 0); UPDATE $_ SET n = 1; DELETE FROM $_ WHERE id = 1") foreach @names;
+write_segments($tight, 16);
+fill();
+truncate "$disk/filler", (-s "$disk/filler") - 12 * 1024 * 1024 or die "filler: $!";
+wait_until { on_tight('SELECT max(wal_room_bytes) FROM kafka.metrics') eq '0' } 'the end of the room';
+is(count_lost() . logged($tight, qr/has no more room/), '00', 'no pipeline gives way while another slot keeps the same WAL');
+on_tight(q{SELECT pg_drop_replication_slot('foreign_slot')});
+like(wait_until(sub { metric($tight, 'tight_b', 'wal_obstacle') }, 'an obstacle'), qr/auto_repair/, 'one pipeline keeps its WAL');
+is(count_lost(), 0, '... so the other one loses nothing in vain');
+on_tight(q{SELECT kafka.alter_pipeline('tight_b', '{"auto_repair": "all"}')});
+await_room();
+write_segments($tight, 30, \&await_room);
+is(logged($tight, qr/PANIC/) . count_lost(), '02', 'both give way, and the server takes more WAL than its disk has room for');
+make_room();
+on_tight(q{ALTER SERVER kafka OPTIONS (SET "bootstrap.servers" '} . broker() . "')");
+foreach my $name (@names)
+{
+	await_repair($tight, $name);
+	is(topic_rows("$name.public.$name"), '2=1 3=1', "$name: when Kafka is back, the topic gets the rows and the delete");
+}
+$tight->stop;
 
 done_testing();

@@ -118,18 +118,9 @@ query($node, 'DROP DATABASE invalid');
 #
 # The cost of a new pipeline for the others
 #
-foreach my $case ([ '-1', 1 ], [ '1GB', 0 ])
-{
-	my ($limit, $notices) = @$case;
-
-	query($node, "ALTER SYSTEM SET max_slot_wal_keep_size = '$limit'; SELECT pg_reload_conf()");
-	wait_until { query($node, 'SHOW max_slot_wal_keep_size') eq $limit } 'the setting';
-	my (undef, undef, $stderr) = $node->psql('postgres', q(CALL kafka.create_pipeline('bounded', 'kafka')));
-	is(scalar(() = $stderr =~ /NOTICE:  the WAL that pipeline "bounded" retains is not limited\nDETAIL:  .*until the disk is full, because max_slot_wal_keep_size is -1\.\nHINT:  Set max_slot_wal_keep_size/g),
-		$notices, "max_slot_wal_keep_size = $limit: create_pipeline() tells " . ($notices ? 'once what it can cost' : 'nothing'));
-	query($node, q(CALL kafka.drop_pipeline('bounded', force => true)));
-}
-query($node, 'ALTER SYSTEM RESET max_slot_wal_keep_size; SELECT pg_reload_conf()');
+my (undef, undef, $notices) = $node->psql('postgres', q(CALL kafka.create_pipeline('bounded', 'kafka')));
+unlike($notices, qr/max_slot_wal_keep_size/, 'create_pipeline() asks for no limit, because a pipeline gives way by itself');
+query($node, q(CALL kafka.drop_pipeline('bounded', force => true)));
 
 #
 # DROP DATABASE

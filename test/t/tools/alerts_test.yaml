@@ -138,7 +138,7 @@ tests:
               summary: The slot of pipeline shop keeps 11.18GiB of WAL
               runbook: doc/runbook.md#pg_wal-is-filling
               description: >-
-                When the disk of db1 is full, PostgreSQL stops. SELECT state, reason, hint FROM kafka.metrics
+                Without room on db1 it must give way. SELECT state, reason, hint FROM kafka.metrics
                 WHERE pipeline = 'shop' names the cause, and says what to do.
       - { eval_time: 40m, alertname: KafkaPipelineMayLoseSlot }
       - eval_time: 41m
@@ -153,6 +153,47 @@ tests:
                 SELECT pg_reload_conf(), if the disk has room. Then correct what SELECT state, reason, hint
                 FROM kafka.metrics WHERE pipeline = 'shop' shows.
       - { eval_time: 41m, alertname: KafkaPipelineStopped }
+
+  # The WAL of a pipeline uses up its room. The pipeline gives way as far as it can.
+  - interval: 1m
+    input_series:
+      - series: transactional_kafka_retained_wal_bytes{datname="app", pipeline="shop", instance="db1"}
+        values: 1024 3072x3
+      - series: transactional_kafka_wal_room_bytes{datname="app", pipeline="shop", instance="db1"}
+        values: 3072 1024x3
+      - series: transactional_kafka_wal_hindered{datname="app", pipeline="shop", instance="db1", obstacle="an event"}
+        values: _ _ _ 1
+      - series: transactional_kafka_versions_lost{datname="app", pipeline="shop", instance="db1", since="3:00", until="4:00"}
+        values: _ _ _ 1
+    alert_rule_test:
+      - { eval_time: 1m, alertname: KafkaPipelineRetainsWal }
+      - eval_time: 2m
+        alertname: KafkaPipelineRetainsWal
+        exp_alerts:
+          - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1 }
+            exp_annotations:
+              summary: The slot of pipeline shop keeps 3kiB of WAL
+              runbook: doc/runbook.md#pg_wal-is-filling
+              description: >-
+                Without room on db1 it must give way. SELECT state, reason, hint FROM kafka.metrics
+                WHERE pipeline = 'shop' names the cause, and says what to do.
+      - eval_time: 3m
+        alertname: KafkaPipelineCannotGiveWay
+        exp_alerts:
+          - exp_labels: { severity: critical, datname: app, pipeline: shop, instance: db1, obstacle: an event }
+            exp_annotations:
+              summary: Pipeline shop keeps WAL that has no more room
+              runbook: doc/runbook.md#pg_wal-is-filling
+              description: >-
+                It can't give way: an event. Get it running, or enlarge the disk of db1.
+      - eval_time: 3m
+        alertname: KafkaVersionsLost
+        exp_alerts:
+          - exp_labels: { severity: warning, datname: app, pipeline: shop, instance: db1, since: "3:00", until: "4:00" }
+            exp_annotations:
+              summary: Pipeline shop has lost versions of rows
+              runbook: doc/runbook.md#pg_wal-is-filling
+              description: Of the changes from 3:00 to 4:00 consumers get only the result.
 
   # A pipeline stops, after a record that it could not send.
   - interval: 1m

@@ -31,7 +31,7 @@ my %elsewhere = (
 	subscription_stopped => 'managed/relay_restored.pl',
 	upgraded => 'upgrade/pg_upgrade.pl', compressed_chunks => 'neighbours/timescaledb.pl',
 	metadata_lost => 'formats/lost_schemas.pl', topic_expires => 'brokers/changed_settings.pl',
-	old_value_cut => 'records/cut_values.pl',
+	old_value_cut => 'records/cut_values.pl', versions_lost => 'pipelines/giving_way.pl',
 	map { ($_ => 'security/column_rules.pl') } qw(kept_hidden rule_lost sent_otherwise));
 
 my ($pipeline, %in);    # the pipeline in work, and its database

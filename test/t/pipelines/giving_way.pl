@@ -1,0 +1,178 @@
+# Before max_slot_wal_keep_size is reached a pipeline passes over its oldest WAL, and later repairs the tables. It passes
+# over nothing that a repair can't restore. pipelines/disk_full.pl has the same for the disk.
+use strict;
+use warnings;
+
+use Scenario qw(hold_at);
+use Test::More;
+use TransactionalKafka;
+use WalRoom;
+
+# A pipeline gives way when it keeps 12 MB, and would lose its slot at 17 MB.
+my $limit = 'max_slot_wal_keep_size';
+my $node  = new_small_node('main', "$limit = 16MB\nclient_min_messages = error\n", restart_after_crash => 1);
+my $next  = 10;
+
+sub run { return query($node, $_[0]); }
+
+sub make_pipeline
+{
+	my ($name, $options, $definition) = @_;
+
+	run("CREATE TABLE $name " . ($definition // '(id int PRIMARY KEY, n int)'));
+	run("INSERT INTO $name VALUES (1, 0), (2, 0), (3, 0)");
+	create_pipeline($node, $name, tables => [$name], options => { topic_partitions => 1, %{ $options // {} } });
+	return;
+}
+
+sub change_rows
+{
+	my ($table) = @_;
+
+	$next++;
+	run("INSERT INTO $table VALUES ($next, 0)");
+	run("UPDATE $table SET n = n + 1 WHERE id = $next");
+	run("UPDATE $table SET n = n + 1 WHERE id = $next");
+	run("DELETE FROM $table WHERE id = (SELECT min(id) FROM $table)");
+	return;
+}
+
+sub await_room
+{
+	wait_until {
+		eval { run('SELECT bool_and(retained_wal_bytes < 13.5 * 2 ^ 20 OR wal_obstacle IS NOT NULL) FROM kafka.metrics') eq 't' }
+	} 'the pipelines to give way, or to say why not';
+	return;
+}
+
+sub warned
+{
+	return run(qq{SELECT string_agg("table" || ' ' || kind, ', ' ORDER BY kind) FROM kafka.warnings WHERE pipeline = '$_[0]'});
+}
+
+sub is_restored
+{
+	my ($name, $what) = @_;
+
+	await_repair($node, $name);
+	return is(topic_rows("$name.public.$name"), table_rows($node, $name), $what);
+}
+
+create_server($node);
+
+#
+# What no repair restores
+#
+my %obstacles = (
+	gw_produce => [ qr/a record of kafka.produce\(\)/, {}, q{SELECT kafka.produce('gw.events', 'x', pipeline => 'gw_produce')} ],
+	gw_message => [ qr/a logical message/, { messages => 'gw' }, q{SELECT pg_logical_emit_message(true, 'gw', 'x')} ],
+	gw_outbox  => [ qr/gw_events: it is an outbox/, {},
+		q{INSERT INTO gw_events VALUES (gen_random_uuid(), 'gw', '1', 'paid', '1')} ],
+	gw_keyless => [ qr/gw_log: its records have no key/, {}, 'INSERT INTO gw_log VALUES (1)' ],
+	gw_rows    => [ qr/auto_repair is not "all"/, { auto_repair => 'rows' } ],
+	gw_none    => [ qr/snapshot is "none"/, { snapshot => 'none' } ],
+	gw_inserts => [ qr/deletes are not all sent/, { operations => [qw(insert update)] } ],
+	gw_expires => [ qr/records of its topic expire/, {} ]);
+
+create_topic('gw_expires.public.gw_expires', { 'cleanup.policy' => 'compact,delete', 'retention.ms' => 86400000 });
+make_pipeline($_, $obstacles{$_}[1]) foreach sort keys %obstacles;
+make_pipeline('gw_paused');
+run(q{CREATE TABLE gw_events (id uuid PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload jsonb);
+	CREATE TABLE gw_log (n int); ALTER TABLE gw_log REPLICA IDENTITY FULL;
+	CREATE TABLE gw_still (id int PRIMARY KEY); CREATE TABLE gw_unsent (n int)});
+run(q{SELECT kafka.add_table('gw_outbox', 'gw_events', '{"route": "outbox"}'), kafka.add_table('gw_keyless', 'gw_log'),
+	kafka.add_table('gw_paused', 'gw_still')});
+foreach my $name ('gw_paused', sort keys %obstacles)
+{
+	settle($node, $name);
+	run("CALL kafka.pause('$name')");
+}
+
+# None of these is an obstacle for gw_paused: the event is rolled back, and the other changes are not its own.
+my $before = run('SELECT clock_timestamp()');
+change_rows('gw_paused');
+my $after = run('SELECT clock_timestamp()');
+run(q{BEGIN; INSERT INTO gw_unsent VALUES (1); SAVEPOINT s; SELECT kafka.produce('gw.events', 'x', pipeline => 'gw_paused');
+	INSERT INTO gw_still VALUES (1); ROLLBACK TO s; TRUNCATE gw_unsent; COMMIT});
+run($obstacles{$_}[2] // "INSERT INTO $_ VALUES (4, 0)") foreach sort keys %obstacles;
+my $events_end = run('SELECT pg_current_wal_lsn()');
+
+write_segments($node, 7);
+wait_until { metric($node, 'gw_paused', 'wal_room_bytes < retained_wal_bytes') eq 't' } 'half of the room to be used';
+wait_until { logged($node, qr/WARNING:  the WAL of pipeline "gw_paused" has room for another \d MB/) } 'an early warning';
+is(warned('gw_paused'), '', 'a pipeline warns early, and keeps all WAL for as long as it can');
+
+write_segments($node, 7, \&await_room);
+foreach my $name (sort keys %obstacles)
+{
+	like(metric($node, $name, 'wal_obstacle'), $obstacles{$name}[0], "$name: the metric says why it keeps its WAL");
+	is(run("SELECT confirmed_flush_lsn < '$events_end' FROM pg_replication_slots JOIN kafka.pipelines USING (slot_name)
+		WHERE pipeline = '$name'"), 't', '... and its slot has the change');
+}
+like(pipeline_field($node, 'gw_produce', 'state, reason, hint'),
+	qr/^stopped\|it is paused; it can't give up its WAL.*produce.*\|CALL kafka.resume.*enlarge the disk/, 'so does the reason');
+foreach my $name (sort keys %obstacles)
+{
+	run("CALL kafka.resume('$name')");
+	settle($node, $name);
+}
+is(join(' ', map { $_->{payload} } map { consume_until($_, 1) } qw(gw.events outbox.event.gw)), 'x 1', 'the events arrive');
+is(run(q{SELECT count(*) FROM kafka.warnings WHERE kind = 'versions_lost' AND pipeline <> 'gw_paused'}), 0,
+	'these pipelines have lost nothing');
+run("CALL kafka.drop_pipeline('$_')") foreach sort keys %obstacles;
+
+#
+# A paused pipeline gives way
+#
+write_segments($node, 6, \&await_room);
+change_rows('gw_paused');
+is(run(q{SELECT state, wal_status <> 'lost' FROM kafka.stat_pipelines}), 'stopped|t', 'a paused pipeline keeps its slot');
+is(warned('gw_paused'), 'gw_paused skipped, gw_paused versions_lost', '... and warns only of the table that has changed');
+my $span = "versions_lost_since > '$before', versions_lost_since < versions_lost_until, versions_lost_until < '$after'";
+wait_until { metric($node, 'gw_paused', 'versions_lost_since') } 'the metric of lost versions';
+is(metric($node, 'gw_paused', $span), 't|t|t', '... with the time of the changes that it has passed over');
+run(q{CALL kafka.resume('gw_paused')});
+is_restored('gw_paused', 'after resume() the topic has the rows of the table, and lacks the deleted ones');
+is(join(' ', map { $_->[1] } grep { ($_->[0] // 0) == $next } map { [ values_of('after.id', $_), values_of('after.n', $_) ] }
+	grep { defined $_->{payload} } consume('gw_paused.public.gw_paused')), '0 1 2', '... and each version of a later row');
+like(run('SELECT kind, reason FROM kafka.warnings'), qr/^versions_lost\|.* from \d{4}-.* to \d{4}-[^\n]*$/, 'one warning lasts');
+run(run(q{SELECT substring(hint FROM 'SELECT kafka.dismiss.*[)]') FROM kafka.warnings}));
+wait_until { metric($node, 'gw_paused', 'versions_lost_since') eq '' } 'the end of the alert';
+is(warned('gw_paused'), '', '... until its hint is followed');
+
+#
+# The worker is stuck amid a checkpoint, and the shedder fails at each of its steps
+#
+my @steps = grep { /^shed-(?!slot)/ } split /\n/, run('SELECT kafka.failpoints()');
+my @stuck = qw(after-flush after-kafka-commit after-prepare-commit);
+
+foreach my $i (0 .. $#steps)
+{
+	my $log = -s $node->logfile;
+
+	hold_at($node, $stuck[$i], sub { change_rows('gw_paused') });
+
+	# No later worker gets to Kafka before the crash.
+	set_failpoint($node, "$stuck[$i]:wait,recovery-start:error,$steps[$i]:kill");
+
+	# Without this id the transaction can't be re-driven. So Kafka lacks a prepared checkpoint that the slot has passed.
+	run(q{UPDATE kafka.checkpoint SET producer_id = NULL WHERE state = 'prepared'});
+	until (logged($node, qr/fail-point "$steps[$i]"/, $log))
+	{
+		eval { write_segments($node, 1) };
+		wait_until { logged($node, qr/fail-point "$steps[$i]"/, $log) || eval { metric($node, 'gw_paused', 'retained_wal_bytes < 13 * 2 ^ 20') eq 't' } }
+		"room, or $steps[$i]";
+	}
+	$node->stop('immediate');
+	clear_failpoint($node);
+	$node->start;
+	is_restored('gw_paused', "stuck at $stuck[$i], crash at $steps[$i]: the topic has the rows of the table");
+	wait_until {
+		write_segments($node, 1);
+		run(q{SELECT kafka.wait_for()});
+		metric($node, 'gw_paused', 'retained_wal_bytes < 6 * 2 ^ 20') eq 't'
+	} 'the running pipeline to release its WAL';
+}
+is(logged($node, qr/invalidating (?:obsolete )?(?:replication )?slot/), 0, 'no slot was invalidated');
+
+done_testing();
