@@ -155,6 +155,9 @@ move_slot(XLogRecPtr position)
 	tk_slot_confirm(position);
 	pg_atomic_write_u64(&entry->confirmed_lsn, tk_slot_confirmed());
 	(void) tk_slot_follow(position, goes_on);
+
+	/* PostgreSQL does this by itself only if the slot's xmin has moved too. */
+	ReplicationSlotsComputeRequiredLSN();
 	TK_FAILPOINT(SHED_MOVED);
 	if (tk_segment_start(MyReplicationSlot->data.restart_lsn) <= before)
 		return;

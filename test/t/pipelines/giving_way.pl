@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use Scenario qw(hold_at);
+use Scenario qw(hold_at terminate_and_set_failpoint);
 use Test::More;
 use TransactionalKafka;
 use WalRoom;
@@ -15,11 +15,13 @@ my $next  = 10;
 
 sub run { return query($node, $_[0]); }
 
+sub use_brokers { return run(qq{ALTER SERVER kafka OPTIONS (SET "bootstrap.servers" '$_[0]')}); }
+
 sub make_pipeline
 {
-	my ($name, $options, $definition) = @_;
+	my ($name, $options) = @_;
 
-	run("CREATE TABLE $name " . ($definition // '(id int PRIMARY KEY, n int)'));
+	run("CREATE TABLE $name (id int PRIMARY KEY, n int)");
 	run("INSERT INTO $name VALUES (1, 0), (2, 0), (3, 0)");
 	create_pipeline($node, $name, tables => [$name], options => { topic_partitions => 1, %{ $options // {} } });
 	return;
@@ -153,19 +155,23 @@ foreach my $i (0 .. $#steps)
 	hold_at($node, $stuck[$i], sub { change_rows('gw_paused') });
 
 	# No later worker gets to Kafka before the crash.
-	set_failpoint($node, "$stuck[$i]:wait,recovery-start:error,$steps[$i]:kill");
+	use_brokers('127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port());
+	terminate_and_set_failpoint($node, 'gw_paused', "$steps[$i]:kill");
 
 	# Without this id the transaction can't be re-driven. So Kafka lacks a prepared checkpoint that the slot has passed.
 	run(q{UPDATE kafka.checkpoint SET producer_id = NULL WHERE state = 'prepared'});
 	until (logged($node, qr/fail-point "$steps[$i]"/, $log))
 	{
 		eval { write_segments($node, 1) };
-		wait_until { logged($node, qr/fail-point "$steps[$i]"/, $log) || eval { metric($node, 'gw_paused', 'retained_wal_bytes < 13 * 2 ^ 20') eq 't' } }
-		"room, or $steps[$i]";
+		wait_until {
+			logged($node, qr/fail-point "$steps[$i]"/, $log)
+			  || eval { metric($node, 'gw_paused', 'retained_wal_bytes < 13 * 2 ^ 20') eq 't' }
+		} "room, or $steps[$i]";
 	}
 	$node->stop('immediate');
 	clear_failpoint($node);
 	$node->start;
+	use_brokers(broker());
 	is_restored('gw_paused', "stuck at $stuck[$i], crash at $steps[$i]: the topic has the rows of the table");
 	wait_until {
 		write_segments($node, 1);
@@ -173,6 +179,7 @@ foreach my $i (0 .. $#steps)
 		metric($node, 'gw_paused', 'retained_wal_bytes < 6 * 2 ^ 20') eq 't'
 	} 'the running pipeline to release its WAL';
 }
+is(logged($node, qr/stops as/), 0, 'no start has taken a passed checkpoint for one that Kafka has lost');
 is(logged($node, qr/invalidating (?:obsolete )?(?:replication )?slot/), 0, 'no slot was invalidated');
 
 done_testing();
