@@ -79,11 +79,11 @@ groups:
             The publisher keeps all WAL meanwhile. In database {{ $labels.datname }} of {{ $labels.instance }}, SELECT
             reason, hint FROM kafka.pipelines WHERE pipeline = '{{ $labels.pipeline }}' says what to do.
 
-      # The second condition holds when the slot has used half of its room.
+      # The first condition holds when the slot has used half of its room.
       - alert: KafkaPipelineRetainsWal
         expr: >-
-          transactional_kafka_retained_wal_bytes > 10e9
-          or transactional_kafka_retained_wal_bytes > transactional_kafka_wal_room_bytes
+          transactional_kafka_retained_wal_bytes > transactional_kafka_wal_room_bytes
+          or transactional_kafka_retained_wal_bytes > 10e9
         for: 1m
         labels:
           severity: warning

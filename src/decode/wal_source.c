@@ -207,7 +207,7 @@ tk_wal_look_through(XLogRecPtr end, void (*visit) (XLogReaderState *record, void
 		char	   *problem = NULL;
 
 		CHECK_FOR_INTERRUPTS();
-		if (tk_stop_wanted())
+		if (before_commit != NULL && tk_stop_wanted())
 		{
 			reading = false;	/* the WAL is readable */
 			tk_stop_waiting("reading the old primary's WAL", 0);

@@ -22,6 +22,7 @@ typedef void (*TkBeforeCommit) (TransactionId xid);
  * Starts decoding with the acquired slot.  Transactions whose commit record
  * begins before "start" are skipped.  publications: comma-separated quoted
  * identifiers.  To be called outside a transaction; memory lives in "context".
+ * Without a callback only tk_wal_look_through() may follow, which then also works for a paused pipeline.
  */
 extern void tk_wal_open(MemoryContext context, XLogRecPtr start, const char *publications, TkBeforeCommit callback);
 
