@@ -207,7 +207,7 @@ shed_on_primary(XLogRecPtr goal)
 static void
 shed(void)
 {
-	XLogRecPtr	goal = tk_begin_shedding(tk_pipeline->entry);
+	XLogRecPtr	goal = tk_read_wal_goal(tk_pipeline->entry);
 
 	tk_pin_encoding();
 	MemoryContextSwitchTo(tk_pipeline->context);
@@ -219,13 +219,12 @@ shed(void)
 		shed_on_primary(goal);
 }
 
-/* The launcher has marked the entry as launched, so it keeps its pipeline until shedder_exit(). */
 void
 tk_shedder_main(Datum arg)
 {
 	pqsignal(SIGTERM, die);
 	BackgroundWorkerUnblockSignals();
-	tk_pipeline_attach(&tk_shared->entries[DatumGetInt32(arg)]);
+	tk_pipeline_attach(tk_attach_shedder(DatumGetInt32(arg)));
 	before_shmem_exit(shedder_exit, 0);
 	tk_pin_settings();
 	tk_pin_setting("lock_timeout", SHEDDER_LOCK_TIMEOUT);

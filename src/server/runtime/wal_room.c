@@ -354,8 +354,14 @@ tk_take_shedder_order(TkPipelineEntry *entry)
 	return true;
 }
 
+TkPipelineEntry *
+tk_attach_shedder(int index)
+{
+	return &tk_shared->entries[index];
+}
+
 XLogRecPtr
-tk_begin_shedding(TkPipelineEntry *entry)
+tk_read_wal_goal(TkPipelineEntry *entry)
 {
 	XLogRecPtr	goal;
 

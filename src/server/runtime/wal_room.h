@@ -18,8 +18,11 @@ extern int64 tk_watch_wal_room(int64 now, bool at_once);
 /* Shall the entry's next process be a shedder (worker/shedder.c)?  Says so once.  The caller holds the lock. */
 extern bool tk_take_shedder_order(TkPipelineEntry *entry);
 
-/* The rest is for the shedder.  Returns the position from which on its slot should keep the WAL. */
-extern XLogRecPtr tk_begin_shedding(TkPipelineEntry *entry);
+/* The rest is for the shedder.  The launcher has marked its entry as launched, so no other pipeline can get it. */
+extern TkPipelineEntry *tk_attach_shedder(int index);
+
+/* Returns the position from which on its slot should keep the WAL. */
+extern XLogRecPtr tk_read_wal_goal(TkPipelineEntry *entry);
 
 /*
  * The shedder can move the beginning of its slot up to "reach".  obstacle: why not further; NULL: nothing hinders it.

@@ -1,4 +1,5 @@
 # A relay whose slot the source has invalidated takes a new one and repairs its topics, if a repair restores all tables.
+# Its pipelines give way as those of any server do.
 use strict;
 use warnings;
 
@@ -15,13 +16,19 @@ my $next   = 10;
 
 sub limit_wal { return query($source, "ALTER SYSTEM SET max_slot_wal_keep_size = $_[0]; SELECT pg_reload_conf()"); }
 
+sub change_rows
+{
+	$next++;
+	query($source, "INSERT INTO $_ VALUES ($next, 0); UPDATE $_ SET n = n + 1; DELETE FROM $_ WHERE id = (SELECT min(id) FROM $_)")
+	  foreach @tables;
+	return;
+}
+
 # The relay is down while the source changes rows, and then invalidates the slot.
 sub lose_slot
 {
 	$relay->stop;
-	$next++;
-	query($source, "INSERT INTO $_ VALUES ($next, 0); UPDATE $_ SET n = n + 1; DELETE FROM $_ WHERE id = (SELECT min(id) FROM $_)")
-	  foreach @tables;
+	change_rows();
 	limit_wal(0);
 	wait_until { write_segments($source, 1); query($source, "SELECT wal_status $slot") eq 'lost' } 'the loss of the slot';
 	limit_wal(-1);
@@ -67,5 +74,18 @@ query($relay, q(SELECT kafka.alter_pipeline('rn', '{"messages": null}')));
 wait_until { logged($relay, qr/fail-point "shed-slot-renewed"/) } 'a renewal that is interrupted';
 set_failpoint($relay, '');
 are_restored('the renewal is repeated');
+
+# The relay's own WAL has room for five segments.
+query($relay, q(SELECT kafka.dismiss_warnings('rn'); ALTER SYSTEM SET max_slot_wal_keep_size = '80MB'; SELECT pg_reload_conf()));
+query($relay, q(CALL kafka.pause('rn')));
+change_rows();
+wait_until { table_rows($relay, 'stored') eq table_rows($source, 'stored') } 'the stored rows';
+my $changed_at = query($source, 'SELECT clock_timestamp()');
+wait_until { query($relay, "SELECT (heartbeat ->> 'at')::timestamptz > '$changed_at' FROM kafka.relay") eq 't' } 'all rows';
+write_segments($relay, 7, sub { wait_until { metric($relay, 'rn', 'retained_wal_bytes < 70 * 2 ^ 20') eq 't' } 'room' });
+is(query($relay, "SELECT count(*) FROM kafka.warnings WHERE kind = 'versions_lost'"), 2,
+	"a relay's pipeline passes over the changes of both tables");
+query($relay, q(CALL kafka.resume('rn')));
+are_restored('the pipeline has given way');
 
 done_testing();
