@@ -9,8 +9,6 @@ ALTER TABLE kafka.pipeline ADD old_defaults jsonb,
 ALTER TABLE kafka.relay ADD old_defaults jsonb;
 ALTER TABLE kafka.relay ALTER old_defaults SET DEFAULT '{}';
 
-ALTER TABLE kafka.written_topic ADD expires boolean;
-
 -- These functions get more columns.  The views need the old ones until they are replaced, so finish.sql drops them.
 DO $$
 DECLARE
@@ -79,7 +77,8 @@ UPDATE kafka.warning w SET remedy = 'rebuild', hint = pg_catalog.format(
 FROM kafka.pipeline p, pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
 WHERE p.pipeline_id = w.pipeline_id AND c.oid = w."table" AND w.hint LIKE 'No repair reaches these keys, so move %';
 
-ALTER TABLE kafka.written_topic ADD producers bigint[], ADD producers_cluster text, ADD rebuilt_offsets bigint[];
+ALTER TABLE kafka.written_topic ADD producers bigint[], ADD producers_cluster text, ADD expires boolean,
+	ADD rebuilt_offsets bigint[];
 
 -- A dump tells where its restored pipelines ask for their originals.  secure_schema() hides the table from logical
 -- decoding, so it comes before the first row, and it would revoke the grant.
