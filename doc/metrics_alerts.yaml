@@ -102,7 +102,7 @@ groups:
           summary: Pipeline {{ $labels.pipeline }} loses its slot after another {{ $value | humanize1024 }}B of WAL
           runbook: doc/runbook.md#pg_wal-is-filling
           description: >-
-            Kafka will then lack the transactions in this WAL. Raise max_slot_wal_keep_size on {{ $labels.instance }}
+            That holds unless it can give way. Raise max_slot_wal_keep_size on {{ $labels.instance }}
             and SELECT pg_reload_conf(), if the disk has room. Then correct what SELECT state, reason, hint
             FROM kafka.metrics WHERE pipeline = '{{ $labels.pipeline }}' shows.
 

@@ -80,10 +80,11 @@ groups:
             The publisher keeps all WAL meanwhile. In database {{ $labels.datname }} of {{ $labels.instance }}, SELECT
             reason, hint FROM kafka.pipelines WHERE pipeline = '{{ $labels.pipeline }}' says what to do.
 
-      # Change the limit to what the disk of pg_wal can spare. Below 1 GB, lower
-      # transactional_kafka.retained_wal_warning too, so that the pipeline names the cause.
+      # The first condition holds when the slot has used half of its room.
       - alert: KafkaPipelineRetainsWal
-        expr: transactional_kafka_retained_wal_bytes > 10e9
+        expr: >-
+          transactional_kafka_retained_wal_bytes > transactional_kafka_wal_room_bytes
+          or transactional_kafka_retained_wal_bytes > 10e9
         for: 1m
         labels:
           severity: warning
@@ -91,7 +92,7 @@ groups:
           summary: The slot of pipeline {{ $labels.pipeline }} keeps {{ $value | humanize1024 }}B of WAL
           runbook: doc/runbook.md#pg_wal-is-filling
           description: >-
-            When the disk of {{ $labels.instance }} is full, PostgreSQL stops. SELECT state, reason, hint FROM kafka.metrics
+            Without room on {{ $labels.instance }} it must give way. SELECT state, reason, hint FROM kafka.metrics
             WHERE pipeline = '{{ $labels.pipeline }}' names the cause, and says what to do.
 
       - alert: KafkaPipelineMayLoseSlot
@@ -102,9 +103,29 @@ groups:
           summary: Pipeline {{ $labels.pipeline }} loses its slot after another {{ $value | humanize1024 }}B of WAL
           runbook: doc/runbook.md#pg_wal-is-filling
           description: >-
-            Kafka will then lack the transactions in this WAL. Raise max_slot_wal_keep_size on {{ $labels.instance }}
+            That holds unless it can give way. Raise max_slot_wal_keep_size on {{ $labels.instance }}
             and SELECT pg_reload_conf(), if the disk has room. Then correct what SELECT state, reason, hint
             FROM kafka.metrics WHERE pipeline = '{{ $labels.pipeline }}' shows.
+
+      - alert: KafkaPipelineCannotGiveWay
+        expr: transactional_kafka_wal_hindered == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: Pipeline {{ $labels.pipeline }} keeps WAL that has no more room
+          runbook: doc/runbook.md#pg_wal-is-filling
+          description: >-
+            It can't give way: {{ $labels.obstacle }}. Get it running, or enlarge the disk of {{ $labels.instance }}.
+
+      - alert: KafkaVersionsLost
+        expr: transactional_kafka_versions_lost == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: Pipeline {{ $labels.pipeline }} has lost versions of rows
+          runbook: doc/runbook.md#pg_wal-is-filling
+          description: >-
+            Of the changes from {{ $labels.since }} to {{ $labels.until }} consumers get only the result.
 
       - alert: KafkaTopicMayDiffer
         expr: transactional_kafka_warnings > 0

@@ -149,7 +149,7 @@ tests:
               summary: Pipeline shop loses its slot after another 8.382GiB of WAL
               runbook: doc/runbook.md#pg_wal-is-filling
               description: >-
-                Kafka will then lack the transactions in this WAL. Raise max_slot_wal_keep_size on db1 and
+                That holds unless it can give way. Raise max_slot_wal_keep_size on db1 and
                 SELECT pg_reload_conf(), if the disk has room. Then correct what SELECT state, reason, hint
                 FROM kafka.metrics WHERE pipeline = 'shop' shows.
       - { eval_time: 41m, alertname: KafkaPipelineStopped }
