@@ -77,7 +77,7 @@ typedef struct Changes
 
 static TkShedPlan plan;
 static MemoryContext context;
-static text *message_pattern = NULL;
+static text * message_pattern = NULL;
 static Mark recent[RECENT_MARKS];
 static HTAB *files;
 static HTAB *changes;
@@ -157,7 +157,10 @@ mark_message(ReorderBuffer *reorder, XLogReaderState *record)
 		return;
 	if (is_passed && head.kind != TK_PASSED_MESSAGE)
 	{
-		mark.file = (TkRelationFile) {head.tablespace, head.file};
+		mark.file = (TkRelationFile)
+		{
+			head.tablespace, head.file
+		};
 		mark.operation = head.kind == 'U' ? TK_OP_UPDATE : head.kind == 'D' ? TK_OP_DELETE : TK_OP_INSERT;
 		if (!tk_is_supply_of_others(&head, rest))
 			queue_mark(reorder, mark, record->ReadRecPtr);

@@ -140,7 +140,7 @@ CAUSE(WAL_NOT_RELEASED, "wal_not_released",
 	  "It releases the WAL by itself. Let max_slot_wal_keep_size and the disk allow for the WAL of several minutes.")
 CAUSE(CANNOT_GIVE_WAY, "cannot_give_way", "Let the pipeline send its changes soon. To gain time, enlarge the disk of "
 	  "pg_wal, or raise max_slot_wal_keep_size if it is set.", SAY("Let the pipeline send its changes soon, or enlarge "
-	  "the volume."))
+																   "the volume."))
 CAUSE(SUBSCRIPTION_STOPPED, "subscription_stopped", SEE_RELAY,
 	  SAY("The pipeline gets no changes, so follow the relay's hint."))
 CAUSE(SUBSCRIPTION_COPYING, "subscription_copying", SEE_RELAY)

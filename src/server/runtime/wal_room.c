@@ -161,7 +161,10 @@ measure_disk(XLogRecPtr end)
 	if (disk.room >= 0)
 		return disk;
 
-	/* The server recycles the newest WAL instead of removing it, and a pipeline that keeps up may lag by that much. */
+	/*
+	 * The server recycles the newest WAL instead of removing it, and a pipeline that keeps up may lag by that
+	 * much.
+	 */
 	disk.goal = tk_segment_start(first - disk.room + reserve / 4) + wal_segment_size;
 	disk.goal = Min(disk.goal, go_back(end, reserve / 2));
 	last = find_foreign_hold(end);
