@@ -39,7 +39,7 @@ SET transactional_kafka.check_patterns = off;
 -- Each of these patterns matches users.pin, however it begins.
 CREATE FUNCTION hides_pin(pattern text) RETURNS boolean LANGUAGE sql AS $$
 	SELECT set_rules(jsonb_build_array(jsonb_build_object('pattern', pattern, 'mask', 'omit')));
-	SELECT sent_as = 'omit' FROM kafka.pipeline_columns WHERE "column" = 'pin'
+	SELECT decided_by = 'column_rules' FROM kafka.pipeline_columns WHERE "column" = 'pin'
 $$;
 SELECT bool_and(hides_pin(p)) FROM unnest(ARRAY['PUBLIC[.]Users\.pin', 'publicx?\.users\.pin', 'other\.t\.(a|b)|.*pin',
 	'other|public.users.pin', 'pubx{0}lic\.users\.(puk|pin)', 'public\.\.*users\.pin', 'other(a)|.*\.pin']) p;
@@ -407,17 +407,16 @@ CREATE SCHEMA told AUTHORIZATION regress_migrator
 	CREATE TABLE t (id int PRIMARY KEY, email text, city text, ssn bigint, wide uuid, n int);
 CALL kafka.create_pipeline('regress_rules', 'kafka', options => '{"include": "told.*", "partitions": "leaf",
 	"column_rules": [{"pattern": ".*\\.(email|city)", "mask": "omit"}]}');
-CREATE VIEW told.lost AS SELECT reason FROM kafka.warnings WHERE kind = 'rule_lost';
+CREATE VIEW told.lost AS SELECT reason FROM kafka.warnings WHERE kind = 'hidden_name';
 BEGIN;
 SET LOCAL client_min_messages = notice;
 SELECT FROM set_rules('[{"pattern": ".*\\.ssn", "mask": {"truncate": 2}}]');
 TABLE told.lost;
--- The warning lasts until something has decided on each of its columns, under whatever name.
-ALTER TABLE told.t RENAME email TO mail;
+-- The warning lasts until something has decided on each of its columns.
 SELECT FROM set_rules('[{"pattern": ".*\\.(ssn|city)", "mask": "none"}]');
 TABLE told.lost;
-SELECT FROM kafka.set_table('regress_rules', 'told.t', '{"mask": {"mail": {"replace": "*"}}}');
-SELECT FROM kafka.unmask('regress_rules', 'told.t', '{mail}');
+SELECT FROM kafka.set_table('regress_rules', 'told.t', '{"mask": {"email": {"replace": "*"}}}');
+SELECT FROM kafka.unmask('regress_rules', 'told.t', '{email}');
 TABLE told.lost;
 ROLLBACK;
 -- Only an integer or uuid that no rule singles out can replace a column, and only a column of the key.
@@ -472,7 +471,7 @@ ALTER TABLE by_rule DROP pin2;
 ALTER TABLE unfilled ADD pin2 text;
 ALTER TABLE unfilled DROP pin2;
 COMMIT;
-SELECT "table" FROM kafka.warnings WHERE kind = 'unmasked_copy' ORDER BY 1;
+SELECT "table" FROM kafka.warnings WHERE kind IN ('unmasked_copy', 'hidden_name') ORDER BY 1;
 
 CALL kafka.drop_pipeline('regress_copies');
 DROP FUNCTION hides_pin, set_rules;

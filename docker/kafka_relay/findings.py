@@ -61,7 +61,7 @@ WHERE NOT dismissed ORDER BY p.name, w."table", kind, latest DESC"""
 
 LIST_HIDDEN = """
 SELECT pipeline, "table"::oid, "column", decided_by FROM kafka.pipeline_columns
-WHERE sent_as NOT IN ('clear', 'hash') AND decided_by IN ('mask', 'column_rules')"""
+WHERE sent_as NOT IN ('clear', 'hash') AND decided_by IN ('mask', 'column_rules', 'hidden_name')"""
 
 LIST_STORES = "SELECT copy, kafka.relay_extend_store(copy) #>> '{}' FROM unnest(%s::oid[]) copy"
 

@@ -5,11 +5,11 @@ An objection names the old and the new value, from which permission.py makes its
 """
 import hashlib
 import math
+import shlex
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import astuple, dataclass, field
 from typing import Any, NamedTuple
 
-from .defaults import complete_stored
 from .options import Options, as_list, drop_nulls
 from .patterns import expand_groups
 from .permission import Objection
@@ -213,15 +213,16 @@ def list_column_rules(options: Options) -> list[tuple[str, Any]]:
 
 
 def object_to_lost_rules(before: State, after: State) -> Iterator[Objection]:
-    """The columns show whether a rule is missed today. These rules are for columns and tables that come later.
+    """Today's columns keep their masks by their names. But a rule is also for columns and tables that come later.
 
     The new value is the rules that the change adds, since they may take the place of the lost one.
     """
-    used = {column.pattern for table in before.tables.values() for column in table.columns.values()}
     rules = list_column_rules(before.options)
     added = [rule for rule in list_column_rules(after.options) if rule not in rules]
+    remaining = {word for pattern in list_hiding_patterns(after.options)
+                 for word in [pattern, *expand_groups(pattern.rstrip("\n"))]}
     for pattern in list_hiding_patterns(before.options):
-        if not is_among(pattern, list_hiding_patterns(after.options)) and (pattern == ".*" or pattern not in used):
+        if not is_covered(pattern, remaining):
             yield Objection("column_rule_lost", (), [rule for rule in rules if is_among(pattern, rule[:1])], added,
                             f'"column_rules" no longer hides later columns that match "{pattern}"')
     old, new = list_guarded_by_rules(before.options), list_guarded_by_rules(after.options)
@@ -263,20 +264,6 @@ def object_to_joining(tables: dict[str, Table], other: str, sent: dict[str, Tabl
                                 f'column "{name}" of table {table} would be sent {here}, but is {there} in "{other}"')
 
 
-def propose_new_topics(pipeline: str, topic: str, after: State) -> str:
-    """Kafka removes no single value. A topic can be deleted only when all its tables have left it."""
-    tables = [name for name, table in after.tables.items() if table.topic == topic]
-    steps = [f'give table {name} the option "topic: {topic}-{number}"' for number, name in enumerate(tables, 2)]
-    if tables:
-        steps[-1] += f' below "tables" of pipeline "{pipeline}"'
-        steps.append('run "kafka-relay apply" and allow that change')
-    if complete_stored(after.options)["auto_repair"] == "off":
-        literals = [name.replace("'", "''") for name in tables]
-        steps += [f"SELECT kafka.resync('{pipeline}', '{literal}')" for literal in literals]
-    return (f"To remove these values, {', '.join([*steps, 'move the consumers to the new topic'])}, "
-            f'and delete topic "{topic}" in Kafka.')
-
-
 def warn_of_late_masks(pipeline: str, before: State, after: State) -> Iterator[Problem]:
     for name, old in before.tables.items():
         new = after.tables.get(name, old)
@@ -284,5 +271,7 @@ def warn_of_late_masks(pipeline: str, before: State, after: State) -> Iterator[P
                    if new.columns.get(column, was).measure_exposure() < was.measure_exposure()]
         if columns and old.topic in before.written_topics:
             yield Problem(f'pipeline "{pipeline}": topic "{old.topic}" keeps the values of table {name} that it '
-                          f"already has: {', '.join(columns)}", "A mask applies only to later records.",
-                          propose_new_topics(pipeline, old.topic, after), kind="late_mask")
+                          f"already has: {', '.join(columns)}",
+                          "The warning late_mask stays until Kafka has dropped these records.",
+                          f"To remove them now: {shlex.join(['kafka-relay', 'rebuild', pipeline, name])}",
+                          kind="late_mask")

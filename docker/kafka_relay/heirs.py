@@ -124,8 +124,7 @@ def lift_masks(step: PipelineStep, masks: dict[str, list[str]]) -> None:
             step.session.run("SELECT kafka.unmask(%s, %s::regclass, %s::text[])", step.name, table, columns)
             wanted = merge(step.find_rule_options(table), given.get(table, {})).get("mask") or {}
             if weaker := {name: wanted[name] for name in columns if name in wanted}:
-                step.session.run("SELECT kafka.set_table(%s, %s::regclass, %s)", step.name, table,
-                                 {"mask": omit(state.table_options[table]["mask"], state.kept_masks[table]) | weaker})
+                step.session.run("SELECT kafka.set_table(%s, %s::regclass, %s)", step.name, table, {"mask": weaker})
 
 
 def find_mask(note: Options, column: Options, is_same_table: bool = True) -> Column | None:

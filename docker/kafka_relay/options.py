@@ -77,7 +77,7 @@ def find_changes(earlier: Options, wanted: Options, present: Options) -> Options
 
 def find_table_changes(earlier: Options, wanted: Options, present: Options, kept: Collection[str],
                        columns: Collection[str]) -> Options:
-    """Masks count by column, so those of SQL stay. The extension spares the kept ones unless "mask" is null."""
+    """Masks count by column, so those of SQL stay. The result has all that remain, but the kept ones."""
     changes = find_changes(earlier, wanted, present)
     old, new, masks = earlier.get("mask") or {}, wanted.get("mask") or {}, present.get("mask") or {}
     if not isinstance(new, dict):

@@ -301,11 +301,13 @@ class PipelineStep:
         return lines
 
     def alter_table(self, table: str, node: Node, changes: Options, state: State) -> None:
-        # set_table() takes no empty "mask", and null would take the kept masks off too.
-        if changes.get("mask") == {}:
-            changes = omit(changes, ["mask"])
-            self.session.run("SELECT kafka.unmask(%s, %s::regclass, %s::text[])", self.name, table,
-                             list(omit(state.table_options[table]["mask"], state.kept_masks[table])))
+        # set_table() only adds masks.
+        if isinstance(masks := changes.get("mask"), dict):
+            present = state.table_options.get(table, {}).get("mask", {})
+            if lifted := list(omit(present, [*masks, *state.kept_masks.get(table, [])])):
+                self.session.run("SELECT kafka.unmask(%s, %s::regclass, %s::text[])", self.name, table, lifted)
+            if not masks:
+                changes = omit(changes, ["mask"])
         if changes:
             run_at(self.session, node, changes, "SELECT kafka.set_table(%s, %s::regclass, %s)", self.name, table)
 

@@ -175,6 +175,13 @@ def hide_copy(w: Warned) -> list[Step]:
             w.dismiss()]
 
 
+def remove_clear_values(w: Warned) -> list[Step]:
+    if not w.is_sent:
+        return hide_copy(w)
+    return [*store_first(w),
+            w.run("The warning ends when Kafka has dropped these records. To remove them now", "rebuild")]
+
+
 def keep_hidden(w: Warned) -> list[Step]:
     return [w.dismiss("If the values are to stay hidden"),
             w.call("Otherwise reveal them", "unmask", "ARRAY['<column>']")]
@@ -194,9 +201,12 @@ def alter_at_source(w: Warned) -> list[Step]:
 
 
 def allow_key(w: Warned) -> list[Step]:
-    ruled = [column for column, option in w.hidden_key.items() if option != "mask"]
+    ruled = [column for column, option in w.hidden_key.items() if option == "column_rules"]
     steps = [Step(f'Give column "{column}" the mask "hash" in the file, or remove its mask, and apply the file.')
-             for column in w.hidden_key if column not in ruled]
+             if option == "mask" else
+             w.call(f'Give column "{column}" the mask "hash" in the file. Or, if it may be sent in clear', "unmask",
+                    f"ARRAY[{quote_literal(column)}]")
+             for column, option in w.hidden_key.items() if column not in ruled]
     if ruled:
         pattern = f"{escape_pattern(f'{w.name}.')}({'|'.join(map(escape_pattern, ruled))})"
         steps.append(w.set_pipeline('A key can have the mask "hash". If it may be sent in clear, make this the first '
@@ -256,6 +266,8 @@ REMEDIES: dict[str, Remedy] = {
     "label_renamed": send_rows,
     "unmasked_copy": hide_copy,
     "kept_hidden": keep_hidden,
+    "hidden_name": keep_hidden,
+    "late_mask": remove_clear_values,
     "rule_lost": accept('To hide the columns again, add a rule to "column_rules" in the file, and apply it. Otherwise '
                         "let repairs send their old values in clear"),
     "sent_otherwise": accept('If that is a mistake, correct "column_rules" or "mask" in the file, and apply it. Then '

@@ -116,3 +116,21 @@ CREATE TABLE kafka.written_table (
 );
 ALTER TABLE kafka.written_table ENABLE ROW LEVEL SECURITY;
 ALTER TABLE kafka.copy_request ADD refusal text;
+
+-- The hook on ALTER EXTENSION fills kafka.hidden_name from the masks of present and former tables.
+DROP TABLE kafka.masked_topic;
+DELETE FROM kafka.column_event WHERE event = 'lost_rule';
+CREATE TABLE kafka.hidden_name (
+	pipeline name NOT NULL,
+	"column" name NOT NULL,
+	"table" text COLLATE "C" NOT NULL,		-- schema.table, without quotes; '' = each table without a row
+	mask jsonb					-- NULL = the column is sent in clear
+) WITH (user_catalog_table = true);
+CREATE INDEX ON kafka.hidden_name (pipeline, "column", "table");
+ALTER TABLE kafka.hidden_name REPLICA IDENTITY FULL, ALTER "table" SET STORAGE PLAIN, ALTER mask SET STORAGE MAIN;
+SELECT pg_catalog.pg_extension_config_dump('kafka.hidden_name', '');
+CREATE TRIGGER guard_definitions BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON kafka.hidden_name
+	FOR EACH STATEMENT EXECUTE FUNCTION kafka.guard_definitions();
+ALTER TABLE kafka.hidden_name ENABLE ALWAYS TRIGGER guard_definitions;
+SELECT kafka.secure_schema();
+GRANT SELECT ON kafka.hidden_name TO PUBLIC;

@@ -12,7 +12,8 @@
  * what had committed before, because personal data may have been removed in between.
  * So kafka.pipeline_table is marked as a catalog, and decoding reads it as it was when
  * the row was written.  A row that is older than the pipeline has the masks of its creation.
- * The same holds for the option column_rules, and kafka.dated_rules.
+ * The same holds for the option column_rules, and kafka.dated_rules.  Hidden names count only as they were then,
+ * because a new one changes no column that is sent.
  */
 #include "postgres.h"
 
@@ -35,6 +36,7 @@
 #include "server/catalog/members.h"
 #include "server/catalog/takeover.h"
 #include "server/table/column_masks.h"
+#include "server/table/name_memory.h"
 #include "server/table/relatives.h"
 
 typedef struct MaskedTable
@@ -200,7 +202,7 @@ read_past(void)
 		read_definitions();
 		past.rules = tk_read_dated_rules(dated_rules, tk_pipeline->definition->pipeline_id);
 	}
-	has_seen_masks |= past.rules != NIL;
+	has_seen_masks |= past.rules != NIL || tk_has_hidden_names(tk_pipeline->definition);
 	MemoryContextSwitchTo(caller);
 	past_read = seen;
 }
@@ -316,12 +318,6 @@ find_masks(MaskSet *set, Relation relation)
 	return masks;
 }
 
-bool
-tk_has_rules(void)
-{
-	return present.rules != NIL || past.rules != NIL;
-}
-
 /* Returns a TkColumnMask for each column of the root. */
 static List *
 decide_masks(MaskSet *set, Relation root, const TkTableEntry *listing)
@@ -333,12 +329,23 @@ decide_masks(MaskSet *set, Relation root, const TkTableEntry *listing)
 
 	sources.masks = find_masks(set, root);
 	sources.own_masks = own != NULL ? list_length(own->masks) : 0;
-	if (set->rules != NIL && (entry == NULL || !entry->outbox))
+	if ((set->rules != NIL || tk_has_hidden_names(sources.d)) && (entry == NULL || !entry->outbox))
 	{
 		sources.rules = set->rules;
 		sources.names = tk_list_ruled_names(tk_tables_above(list_make1_oid(relid)));
 	}
 	return tk_decide_masks(&sources, tk_list_columns(relid));
+}
+
+bool
+tk_waits_for_key(const TkRelation *relation, Relation root)
+{
+	const List *columns = decide_masks(&past, root, NULL);
+	List	   *published = NIL;
+
+	for (int i = 0; i < relation->ncolumns; i++)
+		published = lappend(published, unconstify(TkColumnMask *, tk_column_by_number(columns, relation->columns[i].number)));
+	return present.rules != NIL || tk_spares_hidden_key(past.rules, published);
 }
 
 bool

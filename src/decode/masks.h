@@ -24,8 +24,8 @@ extern bool tk_invalidate_masks(Oid relid);
 /* Reads the masks of the time of the change.  To be called before anything can fail that may quote one of its values. */
 extern void tk_refresh_masks(void);
 
-/* Has the pipeline the option column_rules, or had it at the time of the change? */
-extern bool tk_has_rules(void);
+/* Are the changes of this table left out if its key is hidden?  See sql/masks/hidden_key.c. */
+extern bool tk_waits_for_key(const TkRelation *relation, Relation root);
 
 /*
  * Gives the columns of a new description their masks, in the current memory context.  Returns true if the masks have

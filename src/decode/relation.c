@@ -388,7 +388,7 @@ build_description(Relation relation, int choice)
 		else
 			describe_partition(description, relation, root);
 		table->sent = published.operations & find_wanted(table->relation);
-		if (tk_has_rules() && has_hidden_key(table->relation))
+		if (has_hidden_key(table->relation) && tk_waits_for_key(table->relation, root))
 		{
 			table->unkeyed = table->sent;
 			table->sent = 0;

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_type.h"
 #include "fmgr.h"
 #include "replication/logicalworker.h"
 #include "utils/builtins.h"
@@ -16,6 +17,7 @@
 #include "server/options/option_values.h"
 #include "server/runtime/registry.h"
 #include "server/table/leaves.h"
+#include "server/table/name_memory.h"
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
 #include "sql/api/arguments.h"
@@ -24,13 +26,15 @@
 #include "sql/masks/masked.h"
 #include "sql/tables/sent.h"
 #include "sql/warnings/left_topics.h"
+#include "sql/warnings/review.h"
 
 PG_FUNCTION_INFO_V1(tk_relay_warn);
 PG_FUNCTION_INFO_V1(tk_relay_keep_masks);
+PG_FUNCTION_INFO_V1(tk_relay_inherit_names);
 PG_FUNCTION_INFO_V1(tk_relay_add_detached);
 PG_FUNCTION_INFO_V1(tk_relay_set_snapshot);
 
-/* The first argument of each function is a pipeline, and the second one a table. */
+/* The first argument of each function is a pipeline. */
 static const TkDefinition *
 begin_call(FunctionCallInfo fcinfo, Privileged *saved)
 {
@@ -58,7 +62,7 @@ tk_relay_warn(PG_FUNCTION_ARGS)
 	TkWarning	warning = {.kind = tk_find_warning_kind(text_to_cstring(PG_GETARG_TEXT_PP(2)))};
 	TkRemedy	remedy = tk_warning_remedy(warning.kind);
 	bool		reveals = warning.kind == TK_WARNING_UNMASKED_COPY || warning.kind == TK_WARNING_RULE_LOST ||
-	warning.kind == TK_WARNING_SENT_OTHERWISE;
+	warning.kind == TK_WARNING_SENT_OTHERWISE || warning.kind == TK_WARNING_LATE_MASK;
 	ListCell   *lc;
 
 	warning.members = tk_list_given_tables(d->name, PG_GETARG_ARRAYTYPE_P(4));
@@ -97,7 +101,35 @@ tk_relay_keep_masks(PG_FUNCTION_ARGS)
 	Jsonb	   *masks = PG_GETARG_JSONB_P(2);
 
 	tk_add_masks(d, relid, masks, tk_no_options());
+	tk_masks_change(relid);
 	tk_mark_kept_masks(d, relid, tk_list_option_names(masks), tk_publishes_table(d, relid));
+	tk_end_section(&saved);
+	PG_RETURN_VOID();
+}
+
+/*
+ * SQL: kafka.relay_inherit_names(pipeline_id integer, entries jsonb[]) returns void
+ *
+ * The lost pipeline's rows of kafka.hidden_name replace the heir's rows for the same names.  The heir has taken all its
+ * tables for ones that are sent already, although some may have come while the relay was lost.
+ */
+Datum
+tk_relay_inherit_names(PG_FUNCTION_ARGS)
+{
+	static TkStatement replace = {
+		"WITH lost AS (SELECT h.* FROM pg_catalog.unnest($2) r, pg_catalog.jsonb_populate_record(NULL::kafka.hidden_name, r) h), "
+		"own AS (DELETE FROM kafka.hidden_name WHERE pipeline = $1 AND \"column\" IN (SELECT \"column\" FROM lost)) "
+		"INSERT INTO kafka.hidden_name SELECT $1, \"column\", \"table\", mask FROM lost", 2, {NAMEOID, JSONBARRAYOID}, NULL
+	};
+	Privileged	saved;
+	const TkDefinition *d = begin_call(fcinfo, &saved);
+	Datum		values[2] = {tk_make_name(d->name), PG_GETARG_DATUM(1)};
+
+	if (tk_execute(&replace, values, NULL, false) > 0)
+	{
+		tk_name_memory_changes();
+		tk_review_pipeline(d);
+	}
 	tk_end_section(&saved);
 	PG_RETURN_VOID();
 }

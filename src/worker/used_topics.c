@@ -30,6 +30,7 @@
 #include "server/runtime/table_changes.h"
 #include "server/table/table_topic.h"
 #include "sql/warnings/topic_history.h"
+#include "worker/old_records.h"
 #include "worker/used_topics.h"
 
 #define PAUSE_US TK_PAUSE(INT64CONST(5000000))
@@ -330,6 +331,7 @@ tk_watch_dropped_tables(void)
 	List	   *rows;
 	ListCell   *lc;
 
+	tk_watch_old_records(rpc);
 	if (rpc == NULL || (dropped == NIL && horizon != InvalidXLogRecPtr && changes == seen) || tk_now_us() < due_us ||
 		(dropped != NIL && pg_atomic_read_u64(&tk_pipeline->entry->covered_lsn) < horizon))
 		return;

@@ -214,6 +214,8 @@ class Round:
         if not self.is_verified:
             # Later rounds have other tables in the same topics, and some of these have no key.
             options["compact_topics"] = False
+        # The scenarios share their names of columns, so one must not hide those of another.
+        options.setdefault("column_rules", [{"pattern": ".*", "mask": "none"}])
         tables = "publication => 'generated'" if self.has_publication else "tables => NULL"
         if first and self.membership == "tables":
             tables = f"tables => ARRAY[{', '.join(map(literal, first))}]::regclass[]"

@@ -46,7 +46,6 @@ class Table:
     p: int = 0  # the value of this column in its rows
     masks: dict = field(default_factory=dict)  # its option
     kept: set = field(default_factory=set)  # the names in that option whose masks DDL has taken from rules
-    outgrown: set = field(default_factory=set)  # former column names whose kept masks have given way to a rule
     has_had_children: bool = False
     former_masks: dict = field(default_factory=dict)  # v -> the masks of all columns, before each migration
     is_member: bool = True
@@ -152,12 +151,6 @@ class Model:
             table.kept.add(new)
             if self.is_covered(table, new) and not table.has_had_children:
                 table.unmask(old, new)
-                table.outgrown = table.outgrown | {old}
-
-    def list_inherited_masks(self, table: Table) -> dict:
-        """A successor also omits each name that an option has masked in the topic, until it was sent in clear."""
-        return {name: "omit" for name in table.outgrown
-                if name not in table.columns or self.find_mask(table, name) != CLEAR} | table.masks
 
     def replace_rules(self, rules):
         """A kept mask gives way to a new rule that is at least as strict."""

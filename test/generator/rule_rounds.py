@@ -50,6 +50,8 @@ class RoundWithRules(Round):
 
     def write_rules(self, writers):
         rules = [rule for writer in writers for rule in writer.model.own_rules] + self.rules
+        # The scenarios share their names of columns, so one must not hide those of another.
+        rules += [(".*", "none")] * (rules[-1][0] != ".*")
         return {"column_rules": [{"pattern": pattern, "mask": mask} for pattern, mask in rules]}
 
     def write_creation(self, scenarios):
@@ -128,9 +130,8 @@ class RoundWithRules(Round):
 
     def await_repairs(self):
         """A table that is still waiting at the deadline fails by its differences."""
-        for kind in ("unmasked_copy", "rule_lost"):
-            self.main.query(f"SELECT kafka.dismiss_warnings('{self.pipeline}', kind => '{kind}')")
-        is_due = "auto_repair IS NULL OR auto_repair ~ 'unmasked|rule_lost|until the relay' OR retry_at IS NOT NULL"
+        self.main.query(f"SELECT kafka.dismiss_warnings('{self.pipeline}', kind => 'unmasked_copy')")
+        is_due = "auto_repair IS NULL OR auto_repair ~ 'unmasked|until the relay' OR retry_at IS NOT NULL"
         deadline = time.monotonic() + repairs.PATIENCE
         while self.list_warned(self.list_warnings(is_due)) and time.monotonic() < deadline:
             self.look_after_pipeline()

@@ -247,7 +247,7 @@ def back_up(writer, table, name=None):
 def swap(writer, table):
     """The new table is judged by the name that it takes, but a rule that has singled out its column holds."""
     model, name, follows = writer.model, table.name, writer.round.follows_name
-    masks = model.list_inherited_masks(table) if follows else dict(table.masks)
+    masks = dict(table.masks)
     is_sent_early = writer.round.takes_new_tables and writer.random.random() < 0.4
     new = back_up(writer, table, writer.new_name("new" if is_sent_early else UNSENT))
     model.tables.remove(new)

@@ -17,7 +17,7 @@ COMMENT ON FUNCTION kafka.remove_table(name, regclass) IS
 
 CREATE FUNCTION kafka.unmask(pipeline name, "table" regclass, columns text[]) RETURNS void
 AS 'MODULE_PATHNAME', 'tk_unmask' LANGUAGE C;
-COMMENT ON FUNCTION kafka.unmask(name, regclass, text[]) IS 'takes columns out of the option mask of a table';
+COMMENT ON FUNCTION kafka.unmask(name, regclass, text[]) IS 'reveals columns that a mask or their names hide';
 
 CREATE FUNCTION kafka.published(OUT pipeline_id integer, OUT "table" regclass, OUT topic text, OUT key text[],
 	OUT columns text[], OUT filter pg_node_tree, OUT operations text[])

@@ -70,7 +70,19 @@ CREATE TABLE kafka.column_event (
 	pipeline_id integer NOT NULL,
 	"table" oid NOT NULL,
 	event text COLLATE "C" NOT NULL,
-	"column" text COLLATE "C" NOT NULL		-- for left_key its name, and for lost_rule its number
+	"column" text COLLATE "C" NOT NULL
 );
 CREATE INDEX ON kafka.column_event (pipeline_id, "table");
 ALTER TABLE kafka.column_event REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
+
+-- The names of the columns that pipelines have hidden (src/sql/masks/hidden_names.c).  Decoding reads this table as a
+-- catalog.  The rows outlast a dropped pipeline, because the next one of that name has its topics.
+CREATE TABLE kafka.hidden_name (
+	pipeline name NOT NULL,
+	"column" name NOT NULL,
+	"table" text COLLATE "C" NOT NULL,		-- schema.table, without quotes; '' = each table without a row
+	mask jsonb					-- NULL = the column is sent in clear
+) WITH (user_catalog_table = true);
+CREATE INDEX ON kafka.hidden_name (pipeline, "column", "table");
+ALTER TABLE kafka.hidden_name REPLICA IDENTITY FULL, ALTER "table" SET STORAGE PLAIN, ALTER mask SET STORAGE MAIN;
+SELECT pg_catalog.pg_extension_config_dump('kafka.hidden_name', '');

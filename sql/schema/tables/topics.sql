@@ -55,17 +55,6 @@ CREATE TABLE kafka.written_schema (
 );
 ALTER TABLE kafka.written_schema ENABLE ROW LEVEL SECURITY;
 
--- The columns that were masked or left out in each topic. A table that sends one there in clear gets a warning.
-CREATE TABLE kafka.masked_topic (
-	pipeline_id integer NOT NULL,			-- a reference would lock the pipeline's row
-	topic text COLLATE "C" NOT NULL,
-	"column" name NOT NULL,
-	"table" oid NOT NULL				-- it had topic and mask, and may be gone; 0 = it gets the warning too
-);
-CREATE INDEX ON kafka.masked_topic (pipeline_id, "table");
-CREATE INDEX ON kafka.masked_topic (pipeline_id, topic, "column");
-ALTER TABLE kafka.masked_topic REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
-
 -- Topics that may have the only copy of some keys, which auto_repair doesn't delete
 CREATE TABLE kafka.kept_keys (
 	pipeline_id integer NOT NULL,			-- a reference would lock the pipeline's row

@@ -132,7 +132,15 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp S
 			UNION ALL
 			SELECT name FROM kafka.relay_list_other_options(lost -> 'options', own -> 'options', edition))) o (changed),
 		LATERAL (SELECT noted.note ->> 'mask_key' <> kafka.relay_digest_mask_key(p)) k (is_rehashed),
+		LATERAL (SELECT EXISTS (
+			SELECT FROM jsonb_to_recordset(own -> 'hidden') h (number integer, name text, mask jsonb)
+				JOIN kafka.relay_list_lost(p.name, 'copy') c ON c.is_current AND c.note -> 'oid' = own -> 'oid'
+			WHERE h.number <= (c.note -> 'last_column')::integer AND kafka.relay_rank_mask((
+				SELECT l.mask FROM jsonb_to_recordset(lost -> 'hidden') l (number integer, name text, mask jsonb)
+				WHERE l.name = h.name OR l.number = h.number ORDER BY kafka.relay_rank_mask(l.mask) LIMIT 1))
+				> greatest(kafka.relay_rank_mask(h.mask), 0))) m (hides_more),
 		LATERAL (VALUES
+			('late_mask', 'fewer masks', hides_more), ('rewritten', 'fewer masks', hides_more),
 			('redefined', 'another key', changed <> '{}' AND coalesce(lost #> '{forms, key}' <> own #> '{forms, key}',
 				changed && '{bare_key, default_key, key, key_format, key_schemas, format, schemas}')),
 			('redefined', 'other partitions', 'partition_by' = ANY (changed) AND w.partitions <> 1),

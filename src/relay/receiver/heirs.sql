@@ -54,17 +54,18 @@ COMMENT ON FUNCTION kafka.relay_rank_mask(jsonb) IS 'internal: how much a mask s
 
 -- Returns for each table the masks that the heir must add, so that it reveals no more than the lost pipeline did.  A
 -- column is found by its name, or within the same table by its attnum, because it may have been renamed.  If the notes
--- have several masks for a column, the strictest one counts.
+-- have several masks for a column, the strictest one counts.  A hidden name doesn't make up for a table's own mask,
+-- which also comes before the rules.
 CREATE FUNCTION kafka.relay_list_lost_masks(p kafka.pipeline, OUT root regclass, OUT masks jsonb) RETURNS SETOF record
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 	SELECT root, jsonb_object_agg(c.name, h.mask ORDER BY kafka.relay_rank_mask(h.mask) DESC)
 	FROM kafka.relay_pair_tables(p) pair JOIN kafka.relay_table t ON "table" = root,
-		jsonb_to_recordset(pair.lost -> 'hidden') h (number integer, name text, mask jsonb),
+		jsonb_to_recordset(pair.lost -> 'hidden') h (number integer, name text, mask jsonb, "by" text),
 		jsonb_to_recordset(t.description -> 'columns') c (number integer, name text)
 	WHERE (c.name = h.name OR (c.number, own -> 'oid') = (h.number, pair.lost -> 'oid'))
 		AND kafka.relay_rank_mask(h.mask)
-		< kafka.relay_rank_mask(
-			(SELECT o -> 'mask' FROM jsonb_array_elements(own -> 'hidden') o WHERE o ->> 'name' = c.name))
+		< kafka.relay_rank_mask((SELECT o -> 'mask' FROM jsonb_array_elements(own -> 'hidden') o
+			WHERE o ->> 'name' = c.name AND (h.by IS NOT NULL OR NOT o @> '{"by": "hidden_name"}')))
 	GROUP BY root
 $$;
 COMMENT ON FUNCTION kafka.relay_list_lost_masks(kafka.pipeline) IS
@@ -189,8 +190,8 @@ COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline, pg_lsn) IS 'internal:
 -- Makes a new pipeline an heir if the adoption waits for its name, and returns whether it has done so.  This runs in
 -- the transaction of create_pipeline().  Another name is refused while a lost pipeline has not been created again.
 --
--- The heir gets the lost pipeline's masks, old defaults, progress topic and transactional ids.  With the same ids, each
--- of the two pipelines can fence the other.
+-- The heir gets the lost pipeline's hidden names, masks, old defaults, progress topic and transactional ids.  With the
+-- same ids, each of the two pipelines can fence the other.
 CREATE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -211,6 +212,8 @@ BEGIN
 		RAISE 'permission denied to continue pipeline "%" of the lost relay', p.name
 			USING ERRCODE = 'insufficient_privilege', HINT = 'Create it as a superuser, or as a member of kafka_relay.';
 	END IF;
+	PERFORM kafka.relay_inherit_names(id, ARRAY(SELECT note -> 'row' FROM kafka.relay_list_lost(p.name, 'row')
+		WHERE is_current AND note ->> 'of' = 'hidden_name'));
 	PERFORM kafka.relay_inherit_masks(p);
 	UPDATE kafka.pipeline SET options = jsonb_build_object('continue_source', lost -> 'continue_source') || options
 	WHERE pipeline_id = id AND lost ? 'continue_source';

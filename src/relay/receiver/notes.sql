@@ -95,7 +95,9 @@ COMMENT ON FUNCTION kafka.relay_note_address() IS 'internal: a digest of the add
 CREATE FUNCTION kafka.relay_note_tables(p kafka.pipeline) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH hidden AS (
-		SELECT "table", jsonb_object_agg("column", coalesce(mask, '"omit"')) AS masks FROM kafka.published_masks()
+		SELECT "table", jsonb_object_agg("column", jsonb_build_object('mask', coalesce(mask, '"omit"'), 'by',
+			CASE WHEN decided_by IN ('column_rules', 'hidden_name') THEN decided_by END)) AS masks
+		FROM kafka.published_masks()
 		WHERE pipeline = p.name AND sent_as <> 'clear' AND decided_by NOT IN ('outbox', 'missing_type') GROUP BY 1)
 	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'table', 'oid', t.source_oid::bigint, 'name', "table"::text,
 		'topic', s.topic, 'where', md5(coalesce(pg_get_expr(s.filter, "table"), o.options ->> 'where')),
@@ -106,8 +108,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		'forms', jsonb_build_object('key', k.key, 'partition_by', k.partition_by, 'value', k.value),
 		'auto_delete', o.options -> 'auto_delete', 'ignore_warnings', o.options -> 'ignore_warnings',
 		'hidden', (
-			SELECT jsonb_agg(jsonb_build_object('number', number, 'name', name, 'mask', masks -> name))
-			FROM jsonb_to_recordset(t.description -> 'columns') c (number integer, name text)
+			SELECT jsonb_agg(jsonb_build_object('number', number, 'name', name, 'place', place) || (masks -> name))
+			FROM ROWS FROM (jsonb_to_recordset(t.description -> 'columns') AS (number integer, name text))
+				WITH ORDINALITY c (number, name, place)
 			WHERE masks IS NOT NULL AND masks ? name)))
 	FROM kafka.published() s JOIN kafka.relay_table t USING ("table") LEFT JOIN hidden USING ("table")
 		LEFT JOIN kafka.pipeline_table o USING (pipeline_id, "table")
@@ -213,7 +216,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 					'only_rewritten', nullif(max(member) = 0, false),
 					'tried_with', CASE WHEN min(tried_with) = max(tried_with)
 						AND bool_and(failures IS NOT DISTINCT FROM 0 AND retry_at IS NULL) THEN min(tried_with) END))
-				FROM kafka.warning WHERE pipeline_id = p.pipeline_id AND NOT dismissed AND kind <> 'kept_hidden'
+				FROM kafka.warning WHERE pipeline_id = p.pipeline_id AND NOT dismissed AND kind NOT IN ('kept_hidden', 'hidden_name')
 				GROUP BY 1, 2) k ("table", kind, repair)
 			GROUP BY 1) w ("table", kinds, repairs) ON w."table" = copy
 $$;
@@ -258,6 +261,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 			'source_defaults', nullif(coalesce((p.options ->> 'source_defaults')::boolean, true), false)))
 		UNION ALL SELECT kafka.relay_note_tables(p)
 		UNION ALL SELECT kafka.relay_note_copies(p)
+		UNION ALL SELECT jsonb_build_object('is', 'row', 'of', 'hidden_name', 'row', to_jsonb(h) - 'pipeline')
+			FROM kafka.hidden_name h WHERE pipeline = p.name
 		UNION ALL SELECT kafka.relay_note_topics(p.pipeline_id)) n (note)
 	WHERE s.started AND NOT p.dropping
 		AND p.pipeline_id NOT IN (SELECT pipeline_id FROM kafka.takeover WHERE start_lsn = '0/0')
@@ -284,7 +289,7 @@ BEGIN
 			UNION ALL SELECT xmin FROM kafka.warning UNION ALL SELECT xmin FROM kafka.relay_comparison
 			UNION ALL SELECT xmin FROM kafka.written_topic UNION ALL SELECT xmin FROM kafka.kept_keys
 			UNION ALL SELECT xmin FROM kafka.former_field UNION ALL SELECT xmin FROM kafka.takeover
-			UNION ALL SELECT xmin FROM pg_class WHERE relreplident = 'f'
+			UNION ALL SELECT xmin FROM pg_class WHERE relreplident = 'f' UNION ALL SELECT xmin FROM kafka.hidden_name
 			UNION ALL SELECT xmin FROM kafka.field_name UNION ALL SELECT xmin FROM pg_publication_rel) r)));
 END $$;
 COMMENT ON FUNCTION kafka.relay_stamp_notes() IS 'internal: tells whether the notes are outdated';

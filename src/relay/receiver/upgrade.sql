@@ -34,8 +34,8 @@ COMMENT ON FUNCTION kafka.relay_release(oid) IS 'internal: stores that the sourc
 -- of the present catalog.  Outdated notes and those on types are left out.
 --
 -- The heirs (heirs.sql) can therefore find no migration in these notes.  kafka.relay_trust_copies() covers that case,
--- because it trusts no table that has changed.  A hidden column loses its former attnum if the table still has a column
--- of that name.  Otherwise the attnum stays, because it may find the column after a rename.
+-- because it trusts no table that has changed.  The column at the former place of a hidden one is hidden too, because it
+-- may be that column under another name.  A note of version 1 has no place, so its attnum stays if the name is gone.
 CREATE FUNCTION kafka.relay_renumber_notes(notes jsonb) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 	WITH lost AS (
@@ -50,7 +50,10 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 		WHEN 'table' THEN note || jsonb_strip_nulls(jsonb_build_object('oid', id, 'hidden', hidden))
 		ELSE note END))
 	FROM lost LEFT JOIN ids ON former = note -> 'root', LATERAL (
-		SELECT jsonb_agg(CASE WHEN h ->> 'name' = ANY (kafka.relay_list_columns(d)) THEN h - 'number' ELSE h END)
+		SELECT jsonb_agg(CASE
+			WHEN h ? 'place' THEN h || jsonb_build_object('number',
+				d -> 'columns' -> (least((h -> 'place')::integer, jsonb_array_length(d -> 'columns')) - 1) -> 'number')
+			WHEN h ->> 'name' = ANY (kafka.relay_list_columns(d)) THEN h - 'number' ELSE h END)
 		FROM jsonb_array_elements(note -> 'hidden') h) renumbered (hidden)
 $$;
 COMMENT ON FUNCTION kafka.relay_renumber_notes(jsonb) IS 'internal: the notes of a released relay, with today''s OIDs';
@@ -62,13 +65,23 @@ COMMENT ON FUNCTION kafka.relay_renumber_notes(jsonb) IS 'internal: the notes of
 -- For example, (id, email, city) has become (id, contact, city): contact is email.  If (id, name, email) has become
 -- (id, contact), contact may be either column.  In the last gap a new name may also be that of an added column.  A
 -- column that has moved back isn't steady, because it was added under the name of a renamed one.
+--
+-- A column may also have taken the name of another one.  If (id, note, email) has become (id, note), email was dropped,
+-- or it is named note.  So if columns were dropped or have changed their order, one that is gone or out of order may be
+-- any column of its type that is at its place, or as many places before it as there are such columns.
 CREATE FUNCTION kafka.relay_list_renames(copy regclass, received jsonb, OUT old_name text, OUT new_name text)
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	WITH columns AS (
-		SELECT name, o.place AS old_place, n.place AS new_place, (n.place <= o.place) IS TRUE AS is_steady
-		FROM (SELECT attname::text COLLATE "default", row_number() OVER (ORDER BY attnum) FROM pg_attribute
-				WHERE attrelid = copy AND attnum > 0 AND NOT attisdropped) o (name, place)
-			FULL JOIN unnest(kafka.relay_list_columns(received)) WITH ORDINALITY n (name, place) USING (name)
+		SELECT name, o.place AS old_place, n.place AS new_place, (n.place <= o.place) IS TRUE AS is_steady,
+			o.type AS old_type, n.type AS new_type, n.number
+		FROM (SELECT attname::text COLLATE "default", row_number() OVER (ORDER BY attnum), atttypid FROM pg_attribute
+				WHERE attrelid = copy AND attnum > 0 AND NOT attisdropped) o (name, place, type)
+			FULL JOIN (SELECT c ->> 'name', place, to_regtype(kafka.relay_format_type(c))::oid, (c -> 'number')::integer
+				FROM jsonb_array_elements(received -> 'columns') WITH ORDINALITY e (c, place)) n (name, place, type, number)
+			USING (name)
+	), displaced AS (
+		SELECT * FROM columns c WHERE old_place IS NOT NULL AND (new_place IS NULL OR EXISTS (
+			SELECT FROM columns other WHERE (other.old_place < c.old_place) <> (other.new_place < c.new_place)))
 	), gaps AS (
 		SELECT name, is_steady, is_old, place,
 			count(*) FILTER (WHERE is_steady) OVER (PARTITION BY is_old ORDER BY place) AS gap
@@ -80,6 +93,11 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 	SELECT o.name, n.name FROM ranked o JOIN ranked n USING (gap)
 	WHERE o.is_old AND NOT n.is_old AND o.name <> n.name AND o.from_start >= n.from_start
 		AND (o.from_end >= n.from_end OR gap = (SELECT max(gap) FROM gaps))
+	UNION
+	SELECT o.name, n.name FROM displaced o JOIN columns n ON n.new_type = o.old_type AND n.name <> o.name
+	WHERE o.old_place - n.new_place BETWEEN 0 AND (SELECT count(*) FROM displaced)
+		AND (SELECT count(new_place) < count(old_place) OR bool_or(new_place <> old_place OR new_place <> number)
+			FROM columns)
 $$;
 COMMENT ON FUNCTION kafka.relay_list_renames(regclass, jsonb) IS 'internal: the columns that may have been renamed';
 
@@ -118,13 +136,9 @@ BEGIN
 		WHERE m.sent_as <> 'omit' AND kafka.relay_rank_mask(n.mask) < kafka.relay_rank_mask(m.mask)
 		GROUP BY 1, 2
 	LOOP
-		-- set_table() refuses the former names, and spares the masks that are kept already.
-		PERFORM kafka.set_table(t.pipeline, t."table", jsonb_build_object('mask', (
-			SELECT coalesce(jsonb_object_agg(key, value), '{}')
-			FROM kafka.pipeline p JOIN kafka.pipeline_table o USING (pipeline_id), jsonb_each(o.options -> 'mask')
-			WHERE p.name = t.pipeline AND o."table" = t."table" AND (o.kept_hidden ? key) IS NOT TRUE
-				AND key::name IN (SELECT attname FROM pg_attribute WHERE attrelid = t."table")) || t.masks));
+		-- The masks are kept ones first, so that set_table() takes none for a late one.  It replaces weaker masks.
 		PERFORM kafka.relay_keep_masks(pipeline_id, t."table", t.masks) FROM kafka.pipeline WHERE name = t.pipeline;
+		PERFORM kafka.set_table(t.pipeline, t."table", jsonb_build_object('mask', t.masks));
 	END LOOP;
 EXCEPTION WHEN invalid_parameter_value OR feature_not_supported OR object_not_in_prerequisite_state THEN
 	RAISE 'a hidden column of table % may have been renamed, and its new name cannot get the mask', t."table"

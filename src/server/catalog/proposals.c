@@ -3,8 +3,8 @@
  *	  Writes the statements that hints propose, with all their arguments.
  *
  * A new value of an option replaces the whole old one, and a user may follow a hint much later, or after another hint.
- * So a statement that adds a mask or a pattern reads the others when it runs.  A copy of today's masks would take off
- * those that were set in between.
+ * So a statement that adds a pattern reads the others when it runs.  A copy of today's patterns would take off those
+ * that were set in between.
  */
 #include "postgres.h"
 
@@ -121,15 +121,12 @@ tk_format_omission(const List *columns)
 	return json.data;
 }
 
-/* With the view in a FROM clause of its own, the statement would do nothing for a table that isn't sent yet. */
 static char *
 propose_more_masks(const TkDefinition *d, Oid table, const char *masks, const char *replaced)
 {
-	return psprintf("SELECT kafka.set_table(%s, jsonb_build_object(%s'mask', coalesce((SELECT mask "
-					"FROM kafka.pipeline_tables WHERE pipeline = %s AND \"table\" = %s::regclass), '{}') || %s))",
-					tk_quote_arguments(d, table), replaced != NULL ? psprintf("'%s', NULL, ", replaced) : "",
-					quote_literal_cstr(d->name), quote_literal_cstr(tk_qualified_name(table)),
-					quote_literal_cstr(masks));
+	return tk_propose_table_options(d, table, psprintf("{%s\"mask\": %s}",
+													   replaced != NULL ? psprintf("\"%s\": null, ", replaced) : "",
+													   masks));
 }
 
 char *

@@ -54,7 +54,7 @@ void
 tk_delete_state_rows(int32 pipeline_id)
 {
 	static const char *const tables[] = {
-		"takeover", "copy_request", "snapshot_end", "masked_topic", "former_field", "vacated_name", "warning",
+		"takeover", "copy_request", "snapshot_end", "former_field", "vacated_name", "warning",
 		"kept_keys", "written_schema", "written_tag", "column_event", "verification", "checkpoint", "pipeline_home",
 		"written_table", "pipeline_state"
 	};

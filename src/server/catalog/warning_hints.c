@@ -142,6 +142,9 @@ propose_remedy(const Subject *s, TkAdvice *advice)
 	advice->remedy = "dismiss";
 	if (s->is_outbox && s->kind == TK_WARNING_SKIPPED)
 		return psprintf("Insert the missing events again%s. Then %s.", s->place, s->dismissal);
+	if (s->kind == TK_WARNING_LATE_MASK)
+		return psprintf("The warning ends when Kafka has dropped these records. To remove them now, "
+						"CALL kafka.rebuild(%s).", s->arguments);
 	if (tk_warning_remedy(s->kind) == TK_REMEDY_DISMISS || (s->is_outbox && s->kind == TK_WARNING_VALUE_NULLED))
 		return psprintf("%s.", s->dismissal);
 	return tk_warning_remedy(s->kind) == TK_REMEDY_RESYNC ? propose_rows(s, advice) : propose_deletes(s, advice);
@@ -153,7 +156,8 @@ tk_make_nameless_hint(const TkDefinition *d, TkWarningKind kind, const char *rea
 {
 	return psprintf("%s SELECT kafka.dismiss_warnings(pipeline, \"table\", kind) FROM kafka.warnings "
 					"WHERE pipeline = %s AND kind = '%s' AND starts_with(reason, %s).",
-					kind == TK_WARNING_UNMASKED_COPY ? "The topic may have these values in clear. To accept that," :
+					kind == TK_WARNING_UNMASKED_COPY || kind == TK_WARNING_LATE_MASK ?
+					"The topic may have these values in clear. To accept that," :
 					"The topic may have the only copy of these rows. To accept that they stay,",
 					quote_literal_cstr(d->name), tk_warning_name(kind), quote_literal_cstr(reason));
 }

@@ -41,6 +41,8 @@ typedef enum TkRemedy
 	X(LABEL_RENAMED, "label_renamed", TK_REMEDY_RESYNC) \
 	X(UNMASKED_COPY, "unmasked_copy", TK_REMEDY_DISMISS) \
 	X(KEPT_HIDDEN, "kept_hidden", TK_REMEDY_DISMISS) \
+	X(HIDDEN_NAME, "hidden_name", TK_REMEDY_DISMISS) \
+	X(LATE_MASK, "late_mask", TK_REMEDY_DISMISS) \
 	X(RULE_LOST, "rule_lost", TK_REMEDY_DISMISS) \
 	X(SENT_OTHERWISE, "sent_otherwise", TK_REMEDY_DISMISS) \
 	X(TOPIC_SHARED, "topic_shared", TK_REMEDY_DISMISS) \

@@ -2,15 +2,17 @@
  * column_masks.c
  *	  Decides the mask of each column of a table, for the worker and for sessions.
  *
- * tk_decide_masks() is the only function that knows the precedence of the options columns, mask and column_rules.  It
- * runs when a table is described, and never for a row.  Its callers differ only in their sources: sessions take today's
- * catalog, decode/masks.c also that of a change's time, and sql/masks/ruled_names.c the names from before a command.
+ * tk_decide_masks() is the only function that knows the precedence: the options columns, mask and column_rules, and
+ * then the hidden names.  It runs when a table is described, and never for a row.  Its callers differ only in their
+ * sources: sessions take today's catalog, decode/masks.c also that of a change's time, and sql/masks/ruled_names.c the
+ * names from before a command.
  *
  * A publication decides whether the rows of a partition come under its own name or under that of its root.  A rule for
  * public.users.email must hold in both cases, so rules know a table by the names of its ancestors too.
  */
 #include "postgres.h"
 
+#include "catalog/pg_class.h"
 #include "utils/builtins.h"
 #include "utils/json.h"
 #include "utils/lsyscache.h"
@@ -22,6 +24,7 @@
 #include "server/relayed/relay_copies.h"
 #include "server/table/column_masks.h"
 #include "server/table/generated_columns.h"
+#include "server/table/name_memory.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
 #include "server/table/types.h"
@@ -126,6 +129,69 @@ apply_rule(const TkMaskSources *sources, int index, const TkRuledName *name, Lis
 	}
 }
 
+/* The table's own entry comes first, and then the strictest of the partitioned tables above it. */
+const TkMask *
+tk_find_mask_of_name(const TkDefinition *d, Oid relid, const List *names, const char *column)
+{
+	const TkMask *found;
+	bool		is_inherited = false;
+	const ListCell *lc;
+
+	if (!tk_recall_mask(d, TK_ANY_TABLE, column, &found))
+		return NULL;
+	foreach(lc, names)
+	{
+		const TkRuledName *name = (const TkRuledName *) lfirst(lc);
+		const TkMask *mask;
+
+		if (!tk_recall_mask(d, name->qualified, column, &mask))
+			continue;
+		if (name->relid == relid)
+			return mask;
+		if (get_rel_relkind(name->relid) != RELKIND_PARTITIONED_TABLE)
+			continue;
+		if (!is_inherited || tk_is_stricter(mask, found))
+			found = mask;
+		is_inherited = true;
+	}
+	return found;
+}
+
+static bool
+is_generated(Oid relid, const TkColumnMask *column)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_list_generated_columns(relid))
+	{
+		if (((const TkGeneratedColumn *) lfirst(lc))->number == column->number)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * A generated column shows only what its inputs have, so these decide on it.  A column that the publications leave out
+ * needs no mask, but an earlier change may still have it.
+ */
+static void
+apply_hidden_name(const TkMaskSources *sources, TkColumnMask *column)
+{
+	const TkTableEntry *listing = sources->listing;
+	const TkMask *mask;
+
+	if (column->origin != TK_BY_DEFAULT ||
+		(sources->is_current && listing != NULL && listing->columns != NIL &&
+		 tk_has_column(listing->columns, column->name) == listing->except))
+		return;
+	mask = sources->is_fixed ? tk_find_mask(sources->named, tk_copy_name(column->name)) :
+		tk_find_mask_of_name(sources->d, sources->relid, sources->names, column->name);
+	if (mask == NULL || is_generated(sources->relid, column))
+		return;
+	column->mask = mask;
+	column->origin = TK_BY_NAME;
+}
+
 /* Does the option "columns", or the column list of a user's publication, name the column as one that is sent? */
 static bool
 is_chosen(const TkMaskSources *sources, const TkColumnMask *column, bool without_list)
@@ -208,8 +274,29 @@ tk_decide_masks(const TkMaskSources *sources, List *columns)
 		foreach(lc, sources->names)
 			apply_rule(sources, i, lfirst(lc), columns);
 	}
+	foreach(lc, sources->names != NIL ? columns : NIL)
+		apply_hidden_name(sources, lfirst(lc));
 	omit_generated_columns(sources, columns);
 	return columns;
+}
+
+bool
+tk_goes_by_names(const TkDefinition *d)
+{
+	return tk_rules_of(d) != NIL || tk_has_hidden_names(d);
+}
+
+bool
+tk_spares_hidden_key(const List *rules, const List *columns)
+{
+	const ListCell *lc;
+
+	foreach(lc, columns)
+	{
+		if (((const TkColumnMask *) lfirst(lc))->origin == TK_BY_NAME)
+			return true;
+	}
+	return rules != NIL;
 }
 
 List *
@@ -265,13 +352,14 @@ may_have_masked_descendants(const TkDefinition *d, Oid relid)
 TkMaskSources
 tk_load_mask_sources(const TkDefinition *d, Oid relid, const TkTableEntry *entry)
 {
-	TkMaskSources sources = {.d = d,.relid = relid,.listing = entry};
+	TkMaskSources sources = {.d = d,.relid = relid,.listing = entry,.is_current = true};
 	List	   *relatives = tk_tables_above(list_make1_oid(relid));
 
-	if (entry == NULL || !entry->outbox)
+	if ((entry == NULL || !entry->outbox) && tk_goes_by_names(d))
+	{
 		sources.rules = tk_rules_of(d);
-	if (sources.rules != NIL)
 		sources.names = tk_list_ruled_names(relatives);
+	}
 	if (may_have_masked_descendants(d, relid))
 		relatives = tk_tables_above_and_below(list_make1_oid(relid));
 	sources.own_masks = entry != NULL ? list_length(entry->masks) : 0;
@@ -377,6 +465,22 @@ tk_masks_alike(const TkMask *a, const TkMask *b)
 		return a == b;
 	return a->kind == b->kind && a->length == b->length &&
 		(a->kind != TK_MASK_REPLACE || strcmp(a->text, b->text) == 0);
+}
+
+static int64
+rank_mask(const TkMask *mask)
+{
+	if (mask == NULL)
+		return PG_INT64_MAX;
+	if (mask->kind == TK_MASK_TRUNCATE)
+		return mask->length;
+	return mask->kind == TK_MASK_OMIT ? -3 : mask->kind == TK_MASK_REPLACE ? -2 : -1;
+}
+
+bool
+tk_is_stricter(const TkMask *a, const TkMask *b)
+{
+	return rank_mask(a) < rank_mask(b);
 }
 
 bool

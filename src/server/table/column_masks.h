@@ -16,6 +16,7 @@ typedef enum TkMaskOrigin
 	TK_BY_COLUMNS,				/* the option columns, where no column list of a publication applies it */
 	TK_BY_MASK,					/* the option mask of the table or of a relative */
 	TK_BY_RULE,
+	TK_BY_NAME,					/* the pipeline has hidden a column of this name before */
 	TK_BY_GENERATED,			/* the option generated_columns, where no publication applies it */
 	TK_BY_DEFAULT
 } TkMaskOrigin;
@@ -45,10 +46,13 @@ typedef struct TkMaskSources
 	const TkDefinition *d;
 	Oid			relid;
 	const TkTableEntry *listing;	/* the options with "columns"; or NULL */
+	bool		is_current;		/* the publications agree with these options */
 	const List *masks;			/* of TkMask: the table's own, and then those of its relatives */
 	int			own_masks;		/* so many of them are its own */
 	const List *rules;			/* of TkColumnRule; NIL for an outbox */
-	const List *names;			/* of TkRuledName: the table and its ancestors; only needed with rules */
+	const List *names;			/* of TkRuledName: the table and its ancestors; NIL if nothing goes by names */
+	const List *named;			/* of TkMask: with is_fixed, those that hidden names give to the columns */
+	bool		is_fixed;
 } TkMaskSources;
 
 /* Returns an undecided TkColumnMask for each column.  Give one a former name to learn what held under that name. */
@@ -56,6 +60,18 @@ extern List *tk_list_columns(Oid relid);
 
 /* Decides on these columns, and returns them.  It reads only the catalog caches, so decoding can call it. */
 extern List *tk_decide_masks(const TkMaskSources *sources, List *columns);
+
+/* Returns the mask that a column of this table gets by its name, or NULL.  names: as in TkMaskSources. */
+extern const TkMask *tk_find_mask_of_name(const TkDefinition *d, Oid relid, const List *names, const char *column);
+
+/* Do names decide on columns, by rules or because the pipeline has hidden them? */
+extern bool tk_goes_by_names(const TkDefinition *d);
+
+/*
+ * Is a table with these columns left out while its key is hidden?  Otherwise a user has chosen that mask, and the
+ * table's rows can't be sent.
+ */
+extern bool tk_spares_hidden_key(const List *rules, const List *columns);
 
 /* Returns the TkRuledNames of those tables that still exist. */
 extern List *tk_list_ruled_names(const List *relids);
@@ -94,6 +110,9 @@ extern TkMask *tk_copy_mask(const TkMask *mask, const char *column);
 extern bool tk_masks_alike(const TkMask *a, const TkMask *b);
 extern bool tk_shows_more(const TkMask *old, const TkMask *new);
 extern bool tk_reveals(const TkMask *old, const TkMask *new);
+
+/* Does a come before b in the order omit, replace, hash, truncate by its length, and none? */
+extern bool tk_is_stricter(const TkMask *a, const TkMask *b);
 
 /* Would different rows get the same key if a column of the key had this mask? */
 static inline bool

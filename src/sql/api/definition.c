@@ -56,10 +56,10 @@
 #include "sql/check/survey.h"
 #include "sql/ddl/comparison.h"
 #include "sql/ddl/description.h"
+#include "sql/masks/hidden_names.h"
 #include "sql/masks/kept_hidden.h"
 #include "sql/masks/masked.h"
 #include "sql/masks/masked_relatives.h"
-#include "sql/masks/masked_topics.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
@@ -283,7 +283,7 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 				 errhint("A pattern is a regular expression for the whole of schema.table, such as public[.]orders.")));
 	tk_check_topics(d, InvalidOid);
 	tk_check_default_keys(d, InvalidOid);
-	tk_compare_masked_topics(d);
+	tk_resume_kept_masks(d);
 	tk_review_pipeline(d);
 	return d;
 }
@@ -611,7 +611,6 @@ follow_routing(const TkDefinition *old, const TkDefinition *d)
 		if (entry != NULL && old->routing.primary_key != d->routing.primary_key)
 			tk_check_sent_key(d, entry->relid, tk_parse_table_options(entry->options, d->name), ERROR);
 	}
-	tk_compare_masked_topics(d);
 }
 
 /* Without any rule a hidden key would stop the pipeline, so the last rule can't go while a table's mask hides one. */

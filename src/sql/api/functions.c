@@ -55,7 +55,7 @@
 #include "sql/auto_join/identities.h"
 #include "sql/auto_join/swaps.h"
 #include "sql/ddl/eventless.h"
-#include "sql/masks/masked_topics.h"
+#include "sql/masks/hidden_names.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/definition_row.h"
 #include "sql/tables/publications.h"
@@ -465,10 +465,10 @@ adopt_definition(const TkDefinition *d)
 	tk_store_time_of_restore(adopted);
 	tk_store_dated_rules(adopted);
 	tk_check_restored_options(adopted);
+	tk_remember_all_names(adopted);
 	tk_match_restored(adopted);
 	if (adopted->patterns.include != NULL)
 		tk_note_redefinition(adopted, adopted);
-	tk_compare_masked_topics(adopted);
 	tk_review_pipeline(adopted);
 	tk_warn_of_restored(adopted);
 	tk_warn_of_shared_topics(adopted, NIL);

@@ -35,7 +35,6 @@
 #include "sql/auto_join/admission.h"
 #include "sql/auto_join/inherited.h"
 #include "sql/auto_join/vacated.h"
-#include "sql/masks/masked_topics.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/publications.h"
 #include "sql/tables/resync.h"
@@ -149,7 +148,6 @@ tk_leave(const TkDefinition *d, Oid relid)
 	lock_leaving(d, relid);
 	if (!change_definition(d))
 		return;
-	tk_remember_left_out(d, relid);
 	tk_forget_copy(d, relid);
 	(void) tk_exclude_table(d, relid);
 }
@@ -283,10 +281,7 @@ tk_try_join(const TkDefinition *d, const TkJoin *join)
 	if (error != NULL && tk_find_table_rule(d, join->relid) != NULL)
 		keep_out(d, join);
 	if (error == NULL && !join->one_of_many)
-	{
-		tk_compare_masked_tables(d, list_make2_oid(join->relid, join->predecessor));
 		tk_review_tables(d, list_make1_oid(join->relid));
-	}
 	return error;
 }
 

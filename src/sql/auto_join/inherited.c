@@ -69,9 +69,7 @@ omit_unknown_columns(const TkDefinition *d, Oid relid, const TkVacated *vacated,
 				 errdetail("It may have the values of column \"%s\", which was hidden in the table that had this name.",
 						   lost),
 				 errhint("If it is to be sent, %s.",
-						 vacated->kept_hidden != NULL && JB_ROOT_COUNT(vacated->kept_hidden) > 0 ?
-						 tk_propose_unmasking(d, relid, list_make1(lfirst(lc))) :
-						 tk_propose_table_options(d, relid, "{\"mask\": <the masks without it>}"))));
+						 tk_propose_unmasking(d, relid, list_make1(lfirst(lc))))));
 	}
 	return masks;
 }

@@ -33,7 +33,6 @@
 #include "sql/auto_join/wanted.h"
 #include "sql/auto_join/withheld.h"
 #include "sql/masks/masked.h"
-#include "sql/masks/masked_topics.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/joining.h"
 #include "sql/tables/resync.h"
@@ -510,7 +509,6 @@ tk_apply_patterns(const TkDefinition *before, const TkDefinition *d)
 	if (before == NULL)
 		return;
 	tk_check_topics(d, InvalidOid);
-	tk_compare_masked_topics(d);
 }
 
 /* A table that this transaction has added itself, after it changed the patterns, stays. */

@@ -51,7 +51,6 @@
 #include "sql/ddl/column_events.h"
 #include "sql/ddl/retyped.h"
 #include "sql/ddl/rules.h"
-#include "sql/masks/masked_topics.h"
 #include "sql/masks/ruled_names.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/joining.h"
@@ -264,7 +263,6 @@ vacate(const TkDefinition *d, const TkTouched *table, bool sent)
 	vacated.types = table->dropped ? table->types : tk_column_types(table->relid, vacated.columns);
 	vacated.had_rows = sent && has_sent_keys(d, table);
 	tk_vacate_name(d, table->schema, table->name, &vacated);
-	tk_remember_unlisted(d, table, vacated.columns);
 	return vacated.had_rows;
 }
 

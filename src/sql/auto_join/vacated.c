@@ -93,28 +93,6 @@ delete_rows(const List *rows)
 	return any;
 }
 
-/*
- * Returns the table's options.  Columns that a relative has masked are added as "omit".  They come from
- * kafka.masked_topic, because the relative may be gone too.
- */
-static Jsonb *
-find_last_options(const TkDefinition *d, Oid relid)
-{
-	const TkTableEntry *entry = tk_load_table_entry(d, relid);
-	Jsonb	   *options = entry != NULL ? entry->options : tk_no_options();
-	ListCell   *lc;
-
-	foreach(lc, tk_find_rows("masked_topic",
-							 TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("table", ObjectIdGetDatum(relid)))))
-	{
-		const char *column = tk_get_text(lfirst(lc), "column");
-
-		if (!tk_has_option(tk_get_option(options, "mask"), column))
-			options = tk_set_option(options, "mask", tk_add_omission(tk_get_option(options, "mask"), column));
-	}
-	return options;
-}
-
 void
 tk_store_vacated(int32 pipeline_id, const char *schema, const char *name, const TkVacated *vacated)
 {
@@ -134,11 +112,12 @@ tk_store_vacated(int32 pipeline_id, const char *schema, const char *name, const 
 void
 tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, TkVacated *vacated)
 {
+	const TkTableEntry *entry = tk_load_table_entry(d, vacated->relid);
 	ListCell   *lc;
 
 	foreach(lc, tk_list_columns(vacated->relid))
 		vacated->numbers = lappend(vacated->numbers, psprintf("%d", ((const TkColumnMask *) lfirst(lc))->number));
-	vacated->options = find_last_options(d, vacated->relid);
+	vacated->options = entry != NULL ? entry->options : tk_no_options();
 	vacated->kept_hidden = tk_load_kept_names(d, vacated->relid);
 	(void) delete_rows(find_name(d, schema, name));
 	tk_store_vacated(d->pipeline_id, schema, name, vacated);

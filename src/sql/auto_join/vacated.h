@@ -15,7 +15,7 @@ typedef struct TkVacated
 {
 	Oid			relid;			/* the table that had the name, perhaps dropped; InvalidOid if it has taken over
 								 * another vacated name since, or was not restored */
-	Jsonb	   *options;		/* its options then, with the masks of its ancestors and descendants */
+	Jsonb	   *options;		/* its options then */
 	List	   *columns;		/* of char *: its columns then */
 	List	   *types;			/* by tk_column_types() */
 	List	   *numbers;		/* of char *: their attnums; NIL if the table was dropped, or the row has none */

@@ -167,6 +167,7 @@ try_key(RecordTrial *trial, const List *key, const List *masks)
 	TkTableEntry entry = *table->entry;
 	TkRelation *shape;
 	const TkRowPlan *plan;
+	const List *columns;
 	const ListCell *lc;
 
 	entry.masks = unconstify(List *, masks);
@@ -180,9 +181,10 @@ try_key(RecordTrial *trial, const List *key, const List *masks)
 	if (shape == NULL)
 		return;
 	tk_describe_shape_key(&keyed, shape, NIL);
-	if (shape->masked_key != NULL && tk_rules_of(table->d) != NIL)
+	columns = tk_find_column_masks(table->d, table->relid, &entry);
+	if (shape->masked_key != NULL && tk_spares_hidden_key(tk_rules_of(table->d), columns))
 		return;					/* the table gets the warning not_sent, and stops nothing */
-	trial->problem = find_unusable_column(shape, key, tk_find_column_masks(table->d, table->relid, &entry));
+	trial->problem = find_unusable_column(shape, key, columns);
 	trial->hint = tk_propose_option(trial->pipeline, table->relid, "key", "[\"<column>\"]");
 	if (trial->problem != NULL)
 		return;

@@ -31,16 +31,29 @@ tk_store_column_event(const TkDefinition *d, Oid relid, const char *event, const
 		tk_insert_row(EVENTS, CELLS(d, relid, event, column));
 }
 
-List *
-tk_take_column_events(const TkDefinition *d, Oid relid, const char *event)
+static List *
+read_events(const TkDefinition *d, Oid relid, const char *event, bool deletes)
 {
 	List	   *rows = tk_find_rows(EVENTS, CELLS(d, relid, event, NULL));
 	ListCell   *lc;
 
 	foreach(lc, rows)
 	{
-		(void) tk_delete_row(lfirst(lc));
+		if (deletes)
+			(void) tk_delete_row(lfirst(lc));
 		lfirst(lc) = tk_get_text(lfirst(lc), "column");
 	}
 	return rows;
+}
+
+List *
+tk_list_column_events(const TkDefinition *d, Oid relid, const char *event)
+{
+	return read_events(d, relid, event, false);
+}
+
+List *
+tk_take_column_events(const TkDefinition *d, Oid relid, const char *event)
+{
+	return read_events(d, relid, event, true);
 }

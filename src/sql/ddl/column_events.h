@@ -10,16 +10,18 @@
 #include "server/catalog/catalog.h"
 
 /*
- * The events.  TK_LEFT_KEY: a column of this name was in the table's key, without a mask.  TK_LOST_RULE: the warning
- * rule_lost names this column, which is given by its attnum as text.
+ * The events.  TK_LEFT_KEY: a column of this name was in the table's key, without a mask.  TK_HIDDEN_BY_NAME: only
+ * its name hides the column, and the user was told.  TK_WARNED_OF_NAME: the last warning hidden_name has named it.
  */
 #define TK_LEFT_KEY "left_key"
-#define TK_LOST_RULE "lost_rule"
+#define TK_HIDDEN_BY_NAME "hidden_by_name"
+#define TK_WARNED_OF_NAME "warned_of_name"
 
 extern void tk_store_column_event(const TkDefinition *d, Oid relid, const char *event, const char *column);
 extern bool tk_has_column_event(const TkDefinition *d, Oid relid, const char *event, const char *column);
 
-/* Deletes the table's events of this kind, or all if "event" is NULL.  Returns their columns (char *). */
+/* Return the columns (char *) of the table's events of this kind, or of all if "event" is NULL.  Taking deletes them. */
+extern List *tk_list_column_events(const TkDefinition *d, Oid relid, const char *event);
 extern List *tk_take_column_events(const TkDefinition *d, Oid relid, const char *event);
 
 #endif							/* TK_COLUMN_EVENTS_H */

@@ -30,6 +30,8 @@
 #include "sql/ddl/commit.h"
 #include "sql/ddl/databases.h"
 #include "sql/ddl/ddl_notes.h"
+#include "sql/masks/hidden_names.h"
+#include "sql/masks/late_masks.h"
 #include "sql/masks/masked_copies.h"
 #include "sql/masks/sent_columns.h"
 #include "sql/produce/producers.h"
@@ -83,6 +85,8 @@ work_off_journal(bool preparing)
 	tk_judge_lost_keys();
 	tk_store_clear_copies();
 	tk_catch_up_with_others();
+	tk_meet_concurrent_names();
+	tk_date_late_masks();
 	tk_review_departed_tables();
 	if (tk_list_notes(TK_NOTE_SENT_COLUMNS) != NIL)
 		report_sent_columns();

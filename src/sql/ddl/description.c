@@ -48,7 +48,8 @@ is_hashed(const TkColumn *column)
 static bool
 has_hidden_key(const TkSentTable *table, const TkRelation *shape)
 {
-	return shape->masked_key != NULL && tk_rules_of(table->d) != NIL;
+	return shape->masked_key != NULL &&
+		tk_spares_hidden_key(tk_rules_of(table->d), tk_find_column_masks(table->d, table->relid, table->entry));
 }
 
 static uint64
@@ -159,6 +160,7 @@ describe_options(TkDescription *description)
 	List	   *columns = tk_decide_masks(&description->mask_sources, tk_list_columns(table->relid));
 	TkRelation *shape = tk_describe_masked_shape(table, columns);
 	bool		hashed = shape != NULL && describe_records(description, shape);
+	List	   *named = NIL;
 	ListCell   *lc;
 
 	MemoryContextSwitchTo(caller);
@@ -166,10 +168,17 @@ describe_options(TkDescription *description)
 	{
 		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
 
-		if (column->mask != NULL && (column->origin == TK_BY_MASK || column->origin == TK_BY_RULE))
-			description->column_masks = lappend(description->column_masks,
-												tk_copy_mask(column->mask, tk_copy_name(column->name)));
+		if (column->mask == NULL || column->origin < TK_BY_MASK || column->origin > TK_BY_NAME)
+			continue;
+		description->column_masks = lappend(description->column_masks,
+											tk_copy_mask(column->mask, tk_copy_name(column->name)));
+		if (column->origin == TK_BY_NAME)
+			named = lappend(named, llast(description->column_masks));
 	}
+
+	/* tk_describe_again() must not see the names that the caller reveals meanwhile. */
+	description->mask_sources.named = named;
+	description->mask_sources.is_fixed = true;
 	description->topic = shape != NULL ? pstrdup(shape->topic) : "";
 	description->sent = bms_copy(description->sent);
 	description->filter = describe_filter(table);

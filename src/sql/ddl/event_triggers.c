@@ -45,7 +45,6 @@
 #include "sql/ddl/ddl_notes.h"
 #include "sql/ddl/unfollowed.h"
 #include "sql/masks/masked.h"
-#include "sql/masks/masked_topics.h"
 #include "sql/masks/moved_masks.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/joining.h"
@@ -145,29 +144,9 @@ follow_dropped_object(const TkDefinition *d, const TkRow *object)
 		tk_copy_returned(d, member);
 }
 
-/*
- * A migration that drops a table and creates it again would otherwise lose the masks without a word.  If the library
- * isn't preloaded, no hook sees to the masks of a table that is no part of the pipeline, so they count too.
- */
-static void
-warn_of_dropped_masks(const TkDefinition *d, const TkRow *row, const char *table)
-{
-	Jsonb	   *options = DatumGetJsonbP(tk_get_value(row, "options"));
-
-	if (!tk_has_option(options, "mask") || d->dropping || !tk_is_at_home(d->pipeline_id) ||
-		(tk_shared != NULL &&
-		 (!tk_is_null(row, "dropped_at") || tk_options_of(d)->follow_name)))
-		return;
-	options = tk_get_option(options, "mask");
-	ereport(WARNING,
-			(errmsg("the masks of table %s in pipeline \"%s\" are dropped with it", table, d->name),
-			 errdetail("They were %s. A new table with this name has none.", tk_format_options(options)),
-			 errhint("If you create the table again, set its masks in the same transaction.")));
-}
-
 /* If another transaction has locked a table's row, the worker's next start finds out that the table is gone. */
 static void
-note_dropped_table(const List *definitions, Oid relid, const char *table)
+note_dropped_table(const List *definitions, Oid relid)
 {
 	const ListCell *lc;
 
@@ -175,10 +154,8 @@ note_dropped_table(const List *definitions, Oid relid, const char *table)
 	{
 		const TkRow *row = tk_find_table_row(((const TkDefinition *) lfirst(lc))->pipeline_id, relid);
 
-		if (row == NULL)
-			continue;
-		warn_of_dropped_masks((const TkDefinition *) lfirst(lc), row, table);
-		(void) tk_mark_dropped(row);
+		if (row != NULL)
+			(void) tk_mark_dropped(row);
 	}
 }
 
@@ -225,8 +202,7 @@ tk_on_drop(PG_FUNCTION_ARGS)
 		const TkRow *object = (const TkRow *) lfirst(lc);
 
 		if (strcmp(tk_get_text(object, "object_type"), "table") == 0)
-			note_dropped_table(definitions, DatumGetObjectId(tk_get_value(object, "objid")),
-							   tk_get_text(object, "object_identity"));
+			note_dropped_table(definitions, DatumGetObjectId(tk_get_value(object, "objid")));
 		foreach(each, at_home)
 			follow_dropped_object((const TkDefinition *) lfirst(each), object);
 	}
@@ -598,10 +574,7 @@ tk_on_alter(PG_FUNCTION_ARGS)
 
 	/* If the library isn't preloaded, there is no hook that does this. */
 	if (tk_shared == NULL)
-	{
 		tk_follow_masks(stmt);
-		tk_follow_masked_topics(stmt, NIL);
-	}
 	tk_release_detached();
 
 	/* Names are looked up by the caller's search_path.  The command has locked its table. */

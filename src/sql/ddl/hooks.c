@@ -74,8 +74,8 @@
 #include "sql/ddl/republished.h"
 #include "sql/ddl/start_triggers.h"
 #include "sql/ddl/unfollowed.h"
+#include "sql/masks/hidden_names.h"
 #include "sql/masks/masked_copies.h"
-#include "sql/masks/masked_topics.h"
 #include "sql/masks/moved_masks.h"
 #include "sql/produce/allowed.h"
 #include "sql/produce/key_secret.h"
@@ -87,7 +87,6 @@ typedef struct Command
 	TkCommand	what;
 	bool		whole;			/* false for a subcommand, such as the index of CREATE TABLE */
 	TkComparison *comparison;
-	List	   *sources;
 } Command;
 
 static object_access_hook_type previous_access_hook = NULL;
@@ -283,8 +282,7 @@ describe_tables(void *arg)
 	command->comparison = tk_begin_comparison(&command->what);
 	if (!command->what.lasting || !tk_has_pipelines())
 		return true;
-	command->sources = tk_find_source_tables(stmt);
-	tk_remember_restored_masks(stmt);
+	tk_remember_restored_names(stmt);
 	tk_unpublish_unlogged(stmt);
 	tk_yield_identities(stmt);
 	tk_note_detaching(stmt);
@@ -326,8 +324,10 @@ follow_command(void *arg)
 		if (IsA(stmt, ReassignOwnedStmt))
 			tk_follow_owners((ReassignOwnedStmt *) stmt);
 		tk_compare_publication(stmt);
-		tk_follow_masked_topics(stmt, command->sources);
+		tk_warn_of_copied_columns(stmt);
 	}
+	if (IsA(stmt, AlterExtensionStmt) && tk_has_pipelines())
+		tk_remember_updated_names();
 	if (command->whole)
 		tk_report_ddl(stmt);
 	tk_end_comparison(command->comparison);

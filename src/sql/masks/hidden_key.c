@@ -1,13 +1,12 @@
 /*
  * hidden_key.c
- *	  Finds the tables that a pipeline with column_rules doesn't send because their key is hidden.
+ *	  Finds the tables that a pipeline doesn't send because a rule or a hidden name hides their key.
  *
  *	CREATE TABLE coupons (code text PRIMARY KEY);	-- no rule allows the column code
  *
  * Nobody has chosen a mask for such a table, so it must neither fail the migration nor stop the others.  The table
  * stays in the publications, which may be the user's, and the worker leaves out its changes (decode/relation.c).  When
- * the condition ends, by whatever call or command, the table is treated like one that returns to the pipeline.  But
- * it gets a warning instead of a snapshot if it has rule_lost, because a slip in the rules would reveal all its rows.
+ * the condition ends, by whatever call or command, the table is treated like one that returns to the pipeline.
  */
 #include "postgres.h"
 
@@ -47,7 +46,8 @@ tk_review_hidden_key(TkReview *review, const List *key)
 	const char *remedy = NULL;
 	ListCell   *lc;
 
-	if (tk_rules_of(table->d) == NIL || table->entry->outbox)
+	if (table->entry->outbox || !tk_goes_by_names(table->d) ||
+		!tk_spares_hidden_key(tk_rules_of(table->d), tk_find_column_masks(table->d, table->relid, table->entry)))
 		return;
 	foreach(lc, list_concat_copy(key, table->entry->partition_by))
 	{
@@ -55,7 +55,7 @@ tk_review_hidden_key(TkReview *review, const List *key)
 
 		if (is_unfit(column, key) && column->origin == TK_BY_RULE)
 			ruled = list_append_unique_ptr(ruled, column->name);
-		else if (is_unfit(column, key) && column->origin == TK_BY_MASK)
+		else if (is_unfit(column, key) && (column->origin == TK_BY_MASK || column->origin == TK_BY_NAME))
 			masked = list_append_unique_ptr(masked, column->name);
 		else if (column->origin == TK_BY_GENERATED)
 			add_generated_key(review, column);
@@ -67,10 +67,12 @@ tk_review_hidden_key(TkReview *review, const List *key)
 						  tk_propose_unmasking(table->d, table->relid, masked));
 	if (remedy != NULL)
 		tk_add_finding_with(review, TK_WARNING_NOT_SENT, TK_TRAIT_HIDDEN_KEY,
-							psprintf(TK_HIDDEN_KEY "%s needs column \"%s\", which the option %s hides, "
+							psprintf(TK_HIDDEN_KEY "%s needs column \"%s\", which %s, "
 									 "so the table is not sent",
 									 tk_qualified_name(table->relid), (char *) linitial(ruled != NIL ? ruled : masked),
-									 ruled != NIL ? "column_rules" : "mask"),
+									 ruled != NIL ? "the option column_rules hides" :
+									 tk_reviewed_column(review, linitial(masked))->origin == TK_BY_MASK ?
+									 "the option mask hides" : "has a hidden name"),
 							psprintf("A key can have the mask \"hash\". If it may be sent in clear, %s.", remedy));
 }
 
@@ -91,8 +93,7 @@ tk_follow_allowed_key(const TkSentTable *table)
 	const TkDefinition *d = table->d;
 	TkWarning	warning = {.kind = TK_WARNING_ROWS_MISSING,.table = table->relid};
 	bool		has_records = tk_find_written_topic(d, tk_topic_of_table(d, table->relid, table->entry)) != NULL;
-	bool		is_copied = !tk_has_caused_warning(d, table->relid, TK_WARNING_BIT(TK_WARNING_RULE_LOST)) &&
-	!(has_records && has_missed_no_rows(table));
+	bool		is_copied = !(has_records && has_missed_no_rows(table));
 
 	if (is_copied)
 		tk_copy_returned(d, table->relid);

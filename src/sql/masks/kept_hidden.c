@@ -88,21 +88,6 @@ tk_load_kept_names(const TkDefinition *d, Oid relid)
 	return kept;
 }
 
-Jsonb *
-tk_load_kept_masks(const TkDefinition *d, Oid relid)
-{
-	Jsonb	   *kept = tk_load_kept_names(d, relid);
-	Jsonb	   *masks = tk_load_mask_option(d, relid);
-	ListCell   *lc;
-
-	foreach(lc, tk_list_option_names(masks))
-	{
-		if (!tk_has_option(kept, lfirst(lc)))
-			masks = tk_remove_option(masks, lfirst(lc));
-	}
-	return masks;
-}
-
 /* Stores those names that the table's option mask has, and makes the warning match.  reports: tell the client too. */
 static void
 store_and_warn(const TkDefinition *d, Oid relid, Jsonb *kept, bool reports)
@@ -125,7 +110,7 @@ store_and_warn(const TkDefinition *d, Oid relid, Jsonb *kept, bool reports)
 		tk_withdraw_warnings(d, relid, KEPT_HIDDEN, NIL);
 		return;
 	}
-	warning.reason = psprintf("table %s keeps the mask that a rule gave column \"%s\"%s under a former name%s",
+	warning.reason = psprintf("table %s keeps the mask that column \"%s\"%s had before%s",
 							  tk_qualified_name(relid), (char *) linitial(names),
 							  list_length(names) > 1 ? psprintf(" and %d more", list_length(names) - 1) : "",
 							  has_superclass(relid) && !get_rel_relispartition(relid) ?

@@ -22,9 +22,6 @@ extern bool tk_is_same_json(Jsonb *a, Jsonb *b);
 extern void tk_store_kept_names(const TkDefinition *d, Oid relid, Jsonb *kept);
 extern void tk_add_kept_names(const TkDefinition *d, Oid relid, Jsonb *names);
 
-/* Returns the part of the table's option mask that has the kept masks. */
-extern Jsonb *tk_load_kept_masks(const TkDefinition *d, Oid relid);
-
 /* Marks these masks of the table's option as kept.  warns: the warning shall name them. */
 extern void tk_mark_kept_masks(const TkDefinition *d, Oid relid, const List *names, bool warns);
 
@@ -62,8 +59,5 @@ extern void tk_tighten_kept_masks(const TkDefinition *before, const TkDefinition
 
 /* A user is about to set these options.  If they have another mask for a column, its mask is no longer a kept one. */
 extern void tk_note_chosen_masks(const TkDefinition *d, Oid relid, Jsonb *options);
-
-/* Does the same, and adds the other kept masks to the new masks in a change, whose author may not know of them. */
-extern Jsonb *tk_spare_kept_masks(const TkDefinition *d, Oid relid, Jsonb *change);
 
 #endif							/* TK_KEPT_HIDDEN_H */

@@ -68,7 +68,7 @@ tk_tighten_kept_masks(const TkDefinition *before, const TkDefinition *d)
 	}
 }
 
-/* Our hints propose calls that repeat all masks of a table.  So only a different mask counts as the user's choice. */
+/* A call may repeat all masks of a table.  So only a different mask counts as the user's choice. */
 void
 tk_note_chosen_masks(const TkDefinition *d, Oid relid, Jsonb *options)
 {
@@ -84,18 +84,4 @@ tk_note_chosen_masks(const TkDefinition *d, Oid relid, Jsonb *options)
 			kept = tk_remove_option(kept, lfirst(lc));
 	}
 	tk_store_kept_names(d, relid, kept);
-}
-
-Jsonb *
-tk_spare_kept_masks(const TkDefinition *d, Oid relid, Jsonb *change)
-{
-	Jsonb	   *kept;
-
-	if (tk_find_option(change, "mask") == NULL)
-		return change;
-	tk_note_chosen_masks(d, relid, change);
-	kept = tk_load_kept_masks(d, relid);
-	if (JB_ROOT_COUNT(kept) == 0)
-		return change;
-	return tk_set_option(change, "mask", tk_merge_options(kept, tk_get_option(change, "mask")));
 }

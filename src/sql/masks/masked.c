@@ -11,7 +11,6 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
@@ -21,7 +20,6 @@
 #include "utils/syscache.h"
 
 #include "server/catalog/members.h"
-#include "server/catalog/proposals.h"
 #include "server/locks.h"
 #include "server/options/dated_options.h"
 #include "server/options/option_values.h"
@@ -243,30 +241,16 @@ tk_find_masking_relative(const TkDefinition *d, Oid relid, const char *column)
 }
 
 void
-tk_warn_of_clear_column(const TkDefinition *d, Oid relid, const char *column, const char *detail)
+tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after)
 {
-	if (tk_find_hiding_rule(d, relid, column) != NULL)
-		return;
-	ereport(WARNING,
-			(errmsg(TK_IN_CLEAR, d->name, column, tk_qualified_name(relid)),
-			 errdetail("%s", detail),
-			 errhint("If that is a mistake, hide it at once: %s.",
-					 tk_propose_omission(d, relid, list_make1(pstrdup(column)), NULL))));
-}
-
-void
-tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after, bool returns)
-{
-	const TkTableOptions *old = tk_parse_table_options(before, d->name);
-	const TkTableOptions *new = tk_parse_table_options(after, d->name);
 	ListCell   *lc;
 
-	foreach(lc, old->masks)
+	foreach(lc, tk_list_option_names(tk_get_option(before, "mask")))
 	{
-		const char *column = ((const TkMask *) lfirst(lc))->column;
+		const char *column = (const char *) lfirst(lc);
 		Oid			relative;
 
-		if (tk_find_mask(new->masks, column) != NULL || get_attnum(relid, column) <= 0 ||
+		if (tk_has_option(tk_get_option(after, "mask"), column) || get_attnum(relid, column) <= 0 ||
 			tk_find_hiding_rule(d, relid, column) != NULL)
 			continue;
 		relative = tk_find_masking_relative(d, relid, column);
@@ -275,9 +259,6 @@ tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *afte
 					(errmsg("pipeline \"%s\" still masks column \"%s\" of table %s", d->name, column,
 							tk_qualified_name(relid)),
 					 errdetail("The mask of table %s holds for it too.", tk_qualified_name(relative))));
-		else if (returns)
-			tk_warn_of_clear_column(d, relid, column, psprintf("The table's last options in this pipeline were %s.",
-															   tk_format_options(before)));
 	}
 }
 
@@ -356,19 +337,18 @@ tk_make_mask_option(Jsonb *masks)
 }
 
 Jsonb *
-tk_take_off_masks(const TkDefinition *d, Oid relid, ArrayType *columns)
+tk_take_off_masks(const TkDefinition *d, Oid relid, const List *columns)
 {
+	const List *present = tk_find_column_masks(d, relid, tk_load_table_entry(d, relid));
 	Jsonb	   *before = tk_load_mask_option(d, relid);
 	Jsonb	   *masks = before;
-	Datum	   *names;
-	int			n;
+	const ListCell *lc;
 
-	deconstruct_array(columns, TEXTOID, -1, false, TYPALIGN_INT, &names, NULL, &n);
-	for (int i = 0; i < n; i++)
+	foreach(lc, columns)
 	{
-		const char *name = TextDatumGetCString(names[i]);
+		const char *name = (const char *) lfirst(lc);
 
-		if (!tk_has_option(before, name))
+		if (!tk_has_option(before, name) && tk_column_by_name(present, name)->origin != TK_BY_NAME)
 			ereport(ERROR,
 					(errcode(ERRCODE_UNDEFINED_OBJECT),
 					 errmsg("the option mask of table %s in pipeline \"%s\" has no column \"%s\"",

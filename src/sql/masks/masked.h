@@ -9,11 +9,6 @@
 
 #include "server/catalog/catalog.h"
 
-#define TK_IN_CLEAR "pipeline \"%s\" sends column \"%s\" of table %s in clear from now on"
-
-/* Gives the WARNING TK_IN_CLEAR with this detail, and a hint that hides the column again, unless a rule hides it. */
-extern void tk_warn_of_clear_column(const TkDefinition *d, Oid relid, const char *column, const char *detail);
-
 /*
  * For an option that is set now: the columns exist, and there is a secret for hashes.
  * Later, columns may have other names, and if the secret is gone the pipeline stops.
@@ -54,11 +49,8 @@ extern void tk_check_stored_masks(int32 pipeline_id, Oid relid);
 /* The table's options change.  When decoding comes to this transaction, it looks for masks again. */
 extern void tk_masks_change(Oid relid);
 
-/*
- * Says which columns stay masked by a relative when the table's options change like this.  If the table returns to the
- * pipeline, masks/sent_columns.c has nothing to compare, so this also warns of the columns that lose their masks.
- */
-extern void tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after, bool returns);
+/* Says which columns stay masked by a relative when the table's options change like this. */
+extern void tk_tell_of_unmasked(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after);
 
 /* Has the table options only because it has left a parent or is held back, and not from a time in the pipeline? */
 extern bool tk_was_never_sent(const TkDefinition *d, Oid relid);
@@ -75,8 +67,8 @@ extern Jsonb *tk_load_mask_option(const TkDefinition *d, Oid relid);
 /* Returns the change of options that sets exactly these masks, which may be none. */
 extern Jsonb *tk_make_mask_option(Jsonb *masks);
 
-/* Returns the change of options that takes off the masks of these columns, a text[], and keeps the others. */
-extern Jsonb *tk_take_off_masks(const TkDefinition *d, Oid relid, ArrayType *columns);
+/* Returns the change of options that takes off the masks of these columns (char *), and keeps the others. */
+extern Jsonb *tk_take_off_masks(const TkDefinition *d, Oid relid, const List *columns);
 
 /* Adds options to a table that is no part of the pipeline, so that it is held back (selection.h). */
 extern void tk_store_selection_of_parent(const TkDefinition *d, Oid relid, Jsonb *selection);

@@ -1,8 +1,7 @@
 /*
  * masked_copies.c
- *	  Warns when a new table or column evidently copies a hidden column, and is sent in clear.
+ *	  Warns when a new column evidently copies a hidden column, and is sent in clear.
  *
- *	CREATE TABLE users_new (LIKE users);
  *	ALTER TABLE users ADD COLUMN email_new text;
  *
  * Online migrations make such a copy of a masked users.email, fill it, and give it the old name only at their end.
@@ -18,7 +17,7 @@
 #include "access/htup_details.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
-#include "mb/pg_wchar.h"
+#include "miscadmin.h"
 #include "parser/parse_coerce.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -26,6 +25,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "server/catalog/gate.h"
 #include "server/catalog/journal.h"
 #include "server/catalog/proposals.h"
 #include "server/catalog/warning_hints.h"
@@ -48,23 +48,6 @@ typedef struct ClearCopy
 	List	   *first_names;	/* of the table, as TkRuledName */
 	char	   *reason;
 } ClearCopy;
-
-List *
-tk_find_source_tables(const Node *stmt)
-{
-	const Node *query = IsA(stmt, CreateTableAsStmt) ? ((const CreateTableAsStmt *) stmt)->query : NULL;
-	List	   *sources = NIL;
-	const ListCell *lc;
-
-	foreach(lc, IsA(stmt, CreateStmt) ? ((const CreateStmt *) stmt)->tableElts : NIL)
-	{
-		if (IsA(lfirst(lc), TableLikeClause))
-			sources = lappend_oid(sources, RangeVarGetRelid(lfirst_node(TableLikeClause, lc)->relation, NoLock, true));
-	}
-	foreach(lc, query != NULL && IsA(query, Query) ? ((const Query *) query)->targetList : NIL)
-		sources = list_append_unique_oid(sources, lfirst_node(TargetEntry, lc)->resorigtbl);
-	return sources;
-}
 
 /* Is the table sent, or likely to be?  One that matches the patterns may only be waiting for its primary key. */
 static bool
@@ -172,11 +155,10 @@ tk_store_clear_copies(void)
 	tk_end_section(&saved);
 }
 
-/* A new table has no options yet, so it is the source table's ignore_warnings that can silence this warning. */
 static void
-warn_of_copy(const TkDefinition *d, Oid relid, const char *column, Oid source, const char *original)
+warn_of_copy(const TkDefinition *d, Oid relid, const char *column, const char *original)
 {
-	const TkTableEntry *entry = tk_load_table_entry(d, source);
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
 	MemoryContext caller;
 	ClearCopy  *copy;
 
@@ -187,7 +169,7 @@ warn_of_copy(const TkDefinition *d, Oid relid, const char *column, Oid source, c
 			(errmsg("pipeline \"%s\" sends column \"%s\" of table %s in clear from now on",
 					d->name, column, tk_qualified_name(relid)),
 			 errdetail("It seems to be a copy of column \"%s\" of table %s, which is masked or left out.",
-					   original, tk_qualified_name(source)),
+					   original, tk_qualified_name(relid)),
 			 errhint("Hide it before it gets values: %s.",
 					 tk_propose_omission(d, relid, list_make1(pstrdup(column)), NULL))));
 	caller = MemoryContextSwitchTo(TopTransactionContext);
@@ -199,42 +181,9 @@ warn_of_copy(const TkDefinition *d, Oid relid, const char *column, Oid source, c
 	copy->first_names = tk_list_ruled_names(tk_tables_above(list_make1_oid(relid)));
 	copy->reason = psprintf("column \"%s\" of table %s seems to copy the hidden column \"%s\" of table %s, "
 							"and is sent in clear",
-							column, tk_qualified_name(relid), original, tk_qualified_name(source));
+							column, tk_qualified_name(relid), original, tk_qualified_name(relid));
 	tk_note(TK_NOTE_CLEAR_COPY, relid, (Oid) d->pipeline_id, copy);
 	MemoryContextSwitchTo(caller);
-}
-
-/*
- * "remembered" names the columns that an earlier table has masked in the new table's topic.  They are skipped, because
- * masked_topics.c warns of them.
- */
-void
-tk_warn_of_copied_table(const TkDefinition *d, Oid relid, const List *sources, const List *remembered)
-{
-	List	   *hidden = tk_hidden_columns(d, relid);
-	const ListCell *each;
-	ListCell   *lc;
-
-	if (!may_be_sent(d, relid))
-		return;
-	foreach(each, sources)
-	{
-		Oid			source = lfirst_oid(each);
-		List	   *masked = tk_masked_columns(d, source);
-
-		/* A last rule for everything also matches templates and other tables that nobody has meant to hide. */
-		bool		ruled = may_be_sent(d, source) || tk_publishes_leaf(d, source);
-
-		foreach(lc, tk_hidden_columns(d, source))
-		{
-			char	   *name = (char *) lfirst(lc);
-
-			if (get_attnum(relid, name) > 0 && !tk_has_column(hidden, name) &&
-				!list_member(remembered, makeString(name)) &&
-				(ruled || list_member(masked, makeString(name)) || tk_is_left_out(d, source, name)))
-				warn_of_copy(d, relid, name, source, name);
-		}
-	}
 }
 
 /* Does "name" contain "original" between underscores or before digits, as in _pgroll_new_email or email2? */
@@ -263,8 +212,8 @@ find_category(Oid relid, const char *name)
 }
 
 /* A new column counts as a copy only if its type is of the same category: a boolean email_verified is no copy. */
-void
-tk_warn_of_copied_columns(const TkDefinition *d, const AlterTableStmt *stmt, Oid relid)
+static void
+warn_of_copied_columns(const TkDefinition *d, const AlterTableStmt *stmt, Oid relid)
 {
 	const ListCell *each;
 	ListCell   *lc;
@@ -277,7 +226,7 @@ tk_warn_of_copied_columns(const TkDefinition *d, const AlterTableStmt *stmt, Oid
 		const char *original = NULL;
 
 		if (hidden == NIL || tk_has_column(hidden, column) || find_category(relid, column) == '\0' ||
-			!tk_is_at_home(d->pipeline_id) || (!may_be_sent(d, relid) && tk_masked_columns(d, relid) == NIL))
+			(!may_be_sent(d, relid) && tk_masked_columns(d, relid) == NIL))
 			continue;
 		foreach(lc, hidden)
 		{
@@ -288,6 +237,22 @@ tk_warn_of_copied_columns(const TkDefinition *d, const AlterTableStmt *stmt, Oid
 				original = name;
 		}
 		if (original != NULL)
-			warn_of_copy(d, relid, column, relid, original);
+			warn_of_copy(d, relid, column, original);
 	}
+}
+
+void
+tk_warn_of_copied_columns(const Node *stmt)
+{
+	const AlterTableStmt *alter = IsA(stmt, AlterTableStmt) ? (const AlterTableStmt *) stmt : NULL;
+	Oid			relid = alter != NULL ? RangeVarGetRelid(alter->relation, NoLock, true) : InvalidOid;
+	Privileged	saved;
+	const ListCell *lc;
+
+	if (!OidIsValid(relid) || IsBinaryUpgrade)
+		return;
+	tk_begin_section(&saved);
+	foreach(lc, tk_definitions_at_home())
+		warn_of_copied_columns(lfirst(lc), alter, relid);
+	tk_end_section(&saved);
 }

@@ -231,7 +231,7 @@ static List *
 load_chosen_masks(const TkDefinition *d, Oid relid)
 {
 	List	   *masks = tk_load_masks(d, list_make1_oid(relid));
-	Jsonb	   *kept = tk_merge_options(tk_load_kept_names(d, relid), tk_find_ruled_masks(d, relid, true));
+	Jsonb	   *kept = tk_merge_options(tk_load_kept_names(d, relid), tk_find_ruled_masks(d, relid));
 	ListCell   *lc;
 
 	foreach(lc, masks)

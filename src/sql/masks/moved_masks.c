@@ -7,8 +7,7 @@
  *
  * A mask is stored under the column's name.  After a RENAME both names are masked, because the WAL still has rows with
  * the old one, and often another column gets the old name soon.  A mask also holds for the table's ancestors and
- * descendants.  So when DETACH, NO INHERIT or DROP separates two tables, the masks are copied, or else a WARNING is
- * given.
+ * descendants.  So when DETACH, NO INHERIT or DROP separates two tables, the masks are copied.
  *
  * A value that was sent in clear can't be taken back, and event triggers can be disabled.  So this runs in the
  * ProcessUtility hook.  It also serves pipelines that were restored and are not resumed yet.
@@ -33,9 +32,9 @@
 #include "sql/auto_join/inherited.h"
 #include "sql/auto_join/matching.h"
 #include "sql/auto_join/wanted.h"
+#include "sql/masks/hidden_names.h"
 #include "sql/masks/kept_hidden.h"
 #include "sql/masks/masked.h"
-#include "sql/masks/masked_topics.h"
 #include "sql/masks/moved_masks.h"
 #include "sql/masks/ruled_names.h"
 #include "sql/masks/sent_columns.h"
@@ -46,7 +45,7 @@
 typedef struct Pipelines
 {
 	List	   *all;
-	List	   *ruled;			/* those with the option column_rules */
+	List	   *ruled;			/* those in which names decide on columns */
 } Pipelines;
 
 /* pg_upgrade attaches partitions, but changes nothing, so no rules count there. */
@@ -58,7 +57,7 @@ load_pipelines(void)
 
 	foreach(lc, pipelines.all)
 	{
-		if (!IsBinaryUpgrade && tk_rules_of(lfirst(lc)) != NIL)
+		if (!IsBinaryUpgrade && tk_goes_by_names(lfirst(lc)))
 			pipelines.ruled = lappend(pipelines.ruled, lfirst(lc));
 	}
 	return pipelines;
@@ -124,33 +123,20 @@ follow_column(const RenameStmt *stmt)
 	}
 }
 
-/*
- * The table "relid" loses a mask that it had from a descendant.  A sent partitioned table gets the mask as its own,
- * because a job that drops old partitions reads no warnings.  An inheritance parent only gets a WARNING, because a mask
- * of its own would also change the records of its other children.  With rules it gets the mask too, which may stand
- * for a rule under a former name.
- */
+/* The table "relid" loses a mask that it had from a descendant.  If it is sent, it gets the mask as its own. */
 static void
 leave_mask_behind(const TkDefinition *d, Oid relid, const char *column, Jsonb *masks, const List *departed)
 {
 	if (get_attnum(relid, column) <= 0 || tk_has_option(collect_masks(d, list_make1_oid(relid), true), column) ||
-		OidIsValid(tk_find_masking_relative(d, relid, column)))
+		OidIsValid(tk_find_masking_relative(d, relid, column)) || !tk_publishes_table(d, relid))
 		return;
-	if (!tk_publishes_table(d, relid))
-		tk_warn_at_return(d, relid, column);
-	else if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE || tk_rules_of(d) != NIL)
-	{
-		tk_note_sent_columns(d, list_delete_oid(tk_tables_below(list_make1_oid(relid)), relid), true);
-		tk_copy_masks(d, relid, tk_pick_option(masks, column, column), tk_no_options(), departed, true);
-		tk_masks_change(relid);
-		ereport(NOTICE,
-				(errmsg("pipeline \"%s\" still masks column \"%s\" of table %s", d->name, column,
-						tk_qualified_name(relid)),
-				 errdetail("The table keeps the mask of its former %s.",
-						   get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? "partition" : "child")));
-	}
-	else
-		tk_warn_of_clear_column(d, relid, column, "The mask has left with a table that inherited from it.");
+	tk_note_sent_columns(d, list_delete_oid(tk_tables_below(list_make1_oid(relid)), relid), true);
+	tk_copy_masks(d, relid, tk_pick_option(masks, column, column), tk_no_options(), departed, true);
+	tk_masks_change(relid);
+	ereport(NOTICE,
+			(errmsg("pipeline \"%s\" still masks column \"%s\" of table %s", d->name, column, tk_qualified_name(relid)),
+			 errdetail("The table keeps the mask of its former %s.",
+					   get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? "partition" : "child")));
 }
 
 /* A table has left its parent or was dropped.  Until now its masks have held for its ancestors too. */
@@ -328,6 +314,7 @@ keep_masks(const Pipelines *pipelines, const TkRelinking *change, Oid parent)
 	Oid			relid = change->relid;
 	List	   *above = tk_tables_above(list_make1_oid(parent));
 	bool		was_partition = get_rel_relkind(parent) == RELKIND_PARTITIONED_TABLE;
+	ListCell   *name;
 	ListCell   *lc;
 
 	foreach(lc, pipelines->all)
@@ -340,6 +327,8 @@ keep_masks(const Pipelines *pipelines, const TkRelinking *change, Oid parent)
 						  was_sent_with_root(d, relid, parent) ? collect_masks(d, above, false) : tk_no_options(),
 						  above, !was_partition);
 		keep_selection(d, relid, above, was_partition);
+		foreach(name, was_partition ? tk_list_ruled_names(above) : NIL)
+			tk_pass_on_names(d, relid, ((const TkRuledName *) lfirst(name))->qualified);
 	}
 	follow_rules(pipelines, tk_keep_detached_hidden, change, parent);
 }

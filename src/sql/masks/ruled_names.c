@@ -1,6 +1,6 @@
 /*
  * ruled_names.c
- *	  Keeps a column hidden when it loses the name by which a rule has hidden it.
+ *	  Keeps a column hidden when it loses the name by which a rule or a hidden name has hidden it.
  *
  *	ALTER TABLE users RENAME email TO contact;			-- with a rule for public\.users\.email
  *	ALTER TABLE users RENAME TO users_old;
@@ -44,6 +44,7 @@
 #include "sql/auto_join/vacated.h"
 #include "sql/ddl/column_events.h"
 #include "sql/ddl/rules.h"
+#include "sql/masks/hidden_names.h"
 #include "sql/masks/kept_hidden.h"
 #include "sql/masks/ruled_names.h"
 #include "sql/tables/sent.h"
@@ -119,8 +120,12 @@ lapses(const Former *former, Lapse lapse, const TkColumnMask *column)
 {
 	const ListCell *lc;
 
-	if (lapse == LAPSE_NONE || column->origin != TK_BY_RULE || tk_has_column(former->lasting, column->name))
+	if (lapse == LAPSE_NONE || tk_has_column(former->lasting, column->name))
 		return false;
+
+	/* The column of a new table has its mask only because the table is new.  The one whose place it takes decides. */
+	if (column->origin != TK_BY_RULE)
+		return column->origin == TK_BY_NAME && get_attnum(former->sources.relid, column->name) == column->number;
 	foreach(lc, former->sources.names)
 	{
 		const TkRuledName *name = (const TkRuledName *) lfirst(lc);
@@ -187,7 +192,7 @@ keep_hidden(const Former *former)
 	const FirstMasks *first;
 	ListCell   *lc;
 
-	if (sources.rules == NIL)
+	if (sources.names == NIL)
 		return;					/* an outbox */
 	(void) tk_decide_masks(&former->sources, former->columns);
 	first = note_first_masks(former);
@@ -197,7 +202,13 @@ keep_hidden(const Former *former)
 		const char *name = get_attname(former->sources.relid, then->number, true);
 		const TkColumnMask *now = tk_column_by_name(present, name != NULL ? name : "");
 
-		if (now->number != 0 && must_keep_mask(former, first, then, now->mask))
+		/* The option columns follows its columns by itself. */
+		if (then->origin == TK_BY_NAME && now->number != 0 && tk_is_left_out(d, relid, now->name))
+			continue;
+
+		/* A rule's mask is kept even if the name hides the column too, because a kept mask comes before later rules. */
+		if (now->number != 0 &&
+			must_keep_mask(former, first, then, now->origin == TK_BY_NAME && then->origin != TK_BY_NAME ? NULL : now->mask))
 		{
 			TkColumnMask *column = tk_make_column_mask(now->number, then->mask);
 
@@ -276,7 +287,7 @@ tk_list_renamed_tables(const TkDefinition *d, const List *touched)
 	List	   *result = NIL;
 	const ListCell *lc;
 
-	if (tk_rules_of(d) == NIL)
+	if (!tk_goes_by_names(d))
 		return NIL;
 	foreach(lc, touched)
 	{
@@ -285,6 +296,8 @@ tk_list_renamed_tables(const TkDefinition *d, const List *touched)
 		if (renamed.table->created || renamed.table->dropped || tk_has_kept_name(renamed.table))
 			continue;
 		renamed.taken = tk_find_vacated(d, renamed.table->relid);
+		if (renamed.taken == NULL)
+			tk_pass_on_names(d, renamed.table->relid, psprintf("%s.%s", renamed.table->schema, renamed.table->name));
 		renamed.topic = tk_names_of_former_table(d, renamed.table->schema, renamed.table->name,
 												 tk_given_topic(tk_load_table_entry(d, renamed.table->relid)))->topic;
 		result = lappend(result, memcpy(palloc(sizeof(Renamed)), &renamed, sizeof(Renamed)));
@@ -465,7 +478,7 @@ tk_keep_attached_hidden(const TkDefinition *d, const TkRelinking *change, Oid pa
 void
 tk_keep_rerouted_hidden(const TkDefinition *d, Oid relid)
 {
-	if (tk_rules_of(d) != NIL)
+	if (tk_goes_by_names(d))
 	{
 		Former		former = begin_former(d, relid);
 

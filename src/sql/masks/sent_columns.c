@@ -9,9 +9,6 @@
  * memory (server/catalog/journal.h).  Afterwards they are computed again and compared.  A call reports a difference by
  * a NOTICE, and a migration by a WARNING.  On a relay the apply worker runs the migrations, and has no client.  So
  * there the difference is stored as the warning sent_otherwise.
- *
- * If a column is revealed only because no rule matches it any more, that is more often a mistake than a decision.  So
- * the same transaction stores the warning rule_lost, which keeps auto_repair from sending the column's old values.
  */
 #include "postgres.h"
 
@@ -22,8 +19,6 @@
 #include "utils/rel.h"
 
 #include "server/catalog/journal.h"
-#include "server/catalog/proposals.h"
-#include "server/catalog/warning_hints.h"
 #include "server/catalog/warnings.h"
 #include "server/pg_compat.h"
 #include "server/table/column_masks.h"
@@ -32,12 +27,10 @@
 #include "server/table/sending.h"
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
-#include "sql/ddl/column_events.h"
+#include "sql/masks/late_masks.h"
 #include "sql/masks/ruled_names.h"
 #include "sql/masks/sent_columns.h"
 #include "sql/warnings/topic_history.h"
-
-#define RULE_LOST TK_WARNING_BIT(TK_WARNING_RULE_LOST)
 
 /* A new warning sent_otherwise quotes at most this many bytes of the previous one. */
 #define EARLIER_MAX 4000
@@ -47,7 +40,7 @@ typedef struct NotedTable
 	Oid			relid;
 	const char *topic;
 	bool		is_migration;
-	List	   *columns;		/* of TkColumnMask, with only number, mask and origin */
+	List	   *columns;		/* of TkColumnMask, with only number and mask */
 } NotedTable;
 
 /* Returns the name of the setting that leaves the column out of the records before any mask applies, or NULL. */
@@ -104,10 +97,8 @@ note_table(const TkDefinition *d, Oid relid, bool is_migration)
 	foreach(lc, columns)
 	{
 		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
-		TkColumnMask *copy = tk_make_column_mask(column->number, column->mask);
 
-		copy->origin = column->omitter != NULL ? TK_BY_COLUMNS : column->origin;
-		noted.columns = lappend(noted.columns, copy);
+		noted.columns = lappend(noted.columns, tk_make_column_mask(column->number, column->mask));
 	}
 	tk_note(TK_NOTE_SENT_COLUMNS, relid, (Oid) d->pipeline_id, memcpy(palloc(sizeof(noted)), &noted, sizeof(noted)));
 	MemoryContextSwitchTo(caller);
@@ -147,50 +138,6 @@ append_name(StringInfo names, const TkColumnMask *column)
 	appendStringInfo(names, "%s\"%s\"", names->len > 0 ? ", " : "", column->name);
 }
 
-/*
- * Stores, updates or withdraws the warning rule_lost.  It names the columns that a rule hid before this change, or that
- * it has named before, if they are sent in clear now and no rule or option asks for that.
- */
-static void
-follow_lost_rules(const TkDefinition *d, const NotedTable *before, const List *columns)
-{
-	TkWarning	warning = {.kind = TK_WARNING_RULE_LOST,.table = before->relid,.has_whole_hint = true};
-	const List *earlier = tk_take_column_events(d, before->relid, TK_LOST_RULE);
-	bool		is_warned = earlier != NIL && tk_has_caused_warning(d, before->relid, RULE_LOST);
-	bool		is_news = false;
-	StringInfo	names = makeStringInfo();
-	const ListCell *lc;
-
-	foreach(lc, columns)
-	{
-		const TkColumnMask *now = (const TkColumnMask *) lfirst(lc);
-		const TkColumnMask *then = tk_column_by_number(before->columns, now->number);
-		bool		was_ruled = then->origin == TK_BY_RULE && then->mask != NULL;
-
-		if (now->mask != NULL || now->origin != TK_BY_DEFAULT ||
-			!(was_ruled || (is_warned && tk_has_column(earlier, psprintf("%d", now->number)))))
-			continue;
-		tk_store_column_event(d, before->relid, TK_LOST_RULE, psprintf("%d", now->number));
-		append_name(names, now);
-		is_news |= was_ruled;
-	}
-	if (names->len == 0)
-	{
-		if (is_warned)
-			tk_withdraw_warnings(d, before->relid, RULE_LOST, NIL);
-		return;
-	}
-	warning.reason = psprintf("no rule matches these columns of table %s any more, so they are sent in clear: %s",
-							  tk_qualified_name(before->relid), names->data);
-	warning.hint = psprintf("A new value of column_rules replaces all rules. If one is missing, set the whole list "
-							"at once. Otherwise %s lets auto_repair send the old values.",
-							tk_propose_dismissal(d, warning.kind, before->relid));
-	if (is_news)
-		tk_warn(d, &warning);
-	else
-		(void) tk_store_warning(d, &warning);
-}
-
 /* Stores the warning.  A table has only one of each kind, so the new reason quotes the one that it replaces. */
 static void
 store_message(const TkDefinition *d, TkWarning *warning)
@@ -214,7 +161,8 @@ report_differences(const TkSentTable *table, const NotedTable *before, const Lis
 	const TkDefinition *d = table->d;
 	TkWarning	warning = {.kind = TK_WARNING_SENT_OTHERWISE,.table = table->relid};
 	StringInfo	changes = makeStringInfo();
-	StringInfo	hidden = makeStringInfo();
+	StringInfo	names = makeStringInfo();
+	List	   *hidden = NIL;
 	const ListCell *lc;
 
 	foreach(lc, columns)
@@ -226,19 +174,20 @@ report_differences(const TkSentTable *table, const NotedTable *before, const Lis
 			continue;
 		append_name(changes, now);
 		appendStringInfo(changes, " %s instead of %s", describe_mask(now->mask), describe_mask(then->mask));
-		if (tk_reveals(now->mask, then->mask))
-			append_name(hidden, now);
+		if (!tk_reveals(now->mask, then->mask) || tk_find_written_topic(d, before->topic) == NULL)
+			continue;
+		append_name(names, now);
+		hidden = lappend(hidden, lfirst(lc));
 	}
+
+	/* A migration hides a column by accident, as by a name that no rule allows yet.  Its old values were allowed. */
+	if (hidden != NIL && !before->is_migration)
+		tk_follow_late_masks(table, before->topic, hidden);
+	else if (hidden != NIL)
+		appendStringInfo(changes, "; topic \"%s\" keeps the earlier values of %s", before->topic, names->data);
 	if (changes->len == 0 || (table->entry->ignored_warnings & TK_WARNING_BIT(warning.kind)) != 0)
 		return;
 	warning.hint = "If that is a mistake, correct the rules or options that kafka.pipeline_columns shows.";
-	if (hidden->len > 0 && tk_find_written_topic(d, before->topic) != NULL)
-	{
-		appendStringInfo(changes, "; topic \"%s\" keeps the earlier values of %s", before->topic, hidden->data);
-		if (strcmp(before->topic, tk_topic_of_table(d, table->relid, table->entry)) == 0)
-			warning.hint = psprintf("%s To remove the earlier values from Kafka, move the table to a new topic by %s, "
-									"and delete the old topic.", warning.hint, tk_propose_new_topic(d, table->relid));
-	}
 	warning.reason = psprintf("table %s is now sent with %s", tk_qualified_name(before->relid), changes->data);
 	if (before->is_migration && MyBackendType == B_BG_WORKER)
 		store_message(d, &warning);
@@ -261,8 +210,6 @@ compare_table(const TkDefinition *d, const NotedTable *before)
 	table = tk_load_sent_table(d, root);
 	columns = tk_decide_sent_columns(d, root, table->entry);
 	report_differences(table, before, columns);
-	if (root == before->relid)
-		follow_lost_rules(d, before, columns);
 }
 
 void

@@ -87,7 +87,7 @@ tk_find_missing_column(Oid relid, Jsonb *options)
 }
 
 Jsonb *
-tk_find_ruled_masks(const TkDefinition *d, Oid relid, bool unchanged)
+tk_find_ruled_masks(const TkDefinition *d, Oid relid)
 {
 	Jsonb	   *ruled = tk_get_option(tk_add_ruled_options(d, relid, tk_no_options()), "mask");
 	Jsonb	   *stored = tk_load_mask_option(d, relid);
@@ -96,7 +96,7 @@ tk_find_ruled_masks(const TkDefinition *d, Oid relid, bool unchanged)
 
 	foreach(lc, tk_list_option_names(ruled))
 	{
-		if (!unchanged || tk_has_same_option(ruled, stored, lfirst(lc)))
+		if (tk_has_same_option(ruled, stored, lfirst(lc)))
 			masks = tk_merge_options(masks, tk_pick_option(stored, lfirst(lc), lfirst(lc)));
 	}
 	return masks;
@@ -109,7 +109,7 @@ tk_tighten_ruled_masks(const TkDefinition *before, const TkDefinition *d)
 
 	foreach(lc, tk_tables_with_masks(d->pipeline_id))
 	{
-		Jsonb	   *masks = tk_find_ruled_masks(before, lfirst_oid(lc), true);
+		Jsonb	   *masks = tk_find_ruled_masks(before, lfirst_oid(lc));
 		Jsonb	   *tighter = tighten_masks(d, lfirst_oid(lc), masks);
 
 		if (tighter == masks)

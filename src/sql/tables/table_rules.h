@@ -19,8 +19,8 @@ extern Jsonb *tk_add_ruled_options(const TkDefinition *d, Oid relid, Jsonb *own)
 /* Returns a column that the options name and the table lacks, or NULL.  It doesn't lock the table. */
 extern const char *tk_find_missing_column(Oid relid, Jsonb *options);
 
-/* Returns those stored masks of the table whose columns its rule masks.  unchanged: only if they equal the rule's. */
-extern Jsonb *tk_find_ruled_masks(const TkDefinition *d, Oid relid, bool unchanged);
+/* Returns those stored masks of the table that equal those of its rule. */
+extern Jsonb *tk_find_ruled_masks(const TkDefinition *d, Oid relid);
 
 /* For new column_rules: replaces the masks of table_rules that would now show more.  Needs a privileged section. */
 extern void tk_tighten_ruled_masks(const TkDefinition *before, const TkDefinition *d);

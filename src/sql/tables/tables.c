@@ -59,6 +59,7 @@
 #include "server/table/generated_columns.h"
 #include "server/table/identity.h"
 #include "server/table/leaves.h"
+#include "server/table/name_memory.h"
 #include "server/table/relatives.h"
 #include "server/table/table_key.h"
 #include "sql/api/deferred.h"
@@ -72,9 +73,9 @@
 #include "sql/auto_join/wanted.h"
 #include "sql/auto_join/withheld.h"
 #include "sql/ddl/comparison.h"
+#include "sql/masks/hidden_names.h"
 #include "sql/masks/kept_hidden.h"
 #include "sql/masks/masked.h"
-#include "sql/masks/masked_topics.h"
 #include "sql/masks/ruled_names.h"
 #include "sql/masks/sent_columns.h"
 #include "sql/tables/checks.h"
@@ -1045,6 +1046,7 @@ tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options, bool by_rule)
 static TkDefinition *
 begin_call(FunctionCallInfo fcinfo, const char *function)
 {
+	bool		unmasks = strcmp(function, "unmask()") == 0;
 	char	   *name;
 
 	tk_check_may_define(function);
@@ -1052,12 +1054,10 @@ begin_call(FunctionCallInfo fcinfo, const char *function)
 	SPI_connect();
 	name = tk_required_name(fcinfo, 0, "pipeline");
 	for (int i = 1; i < PG_NARGS(); i++)
-		if (PG_ARGISNULL(i))
+		if (PG_ARGISNULL(i) && !(unmasks && i == 1))
 			ereport(ERROR,
 					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-					 PG_NARGS() > 2 ? errmsg("table and %s must not be null",
-											 strcmp(function, "unmask()") == 0 ? "columns" : "options") :
-					 errmsg("table must not be null")));
+					 errmsg("%s must not be null", unmasks ? "columns" : PG_NARGS() > 2 ? "table and options" : "table")));
 	return tk_owned_definition(name);
 }
 
@@ -1068,7 +1068,6 @@ end_call(const TkDefinition *d, Oid relid, const Privileged *saved)
 	tk_check_snapshot_suffices(d, relid);
 	if (!tk_is_developing())
 		tk_warn_of_shared_topics(d, list_make1_oid(relid));
-	tk_compare_masked_tables(d, list_make1_oid(relid));
 	tk_tend_kept_masks(d, relid);
 	tk_compare_sent_columns();
 	tk_review_tables(d, list_make1_oid(relid));
@@ -1132,6 +1131,32 @@ lock_against_ddl(const char *pipeline, Oid relid, bool masks)
 	}
 }
 
+/* A table that comes to the pipeline keeps the masks that it has had, of which the caller may not know. */
+static void
+keep_former_masks(const TkDefinition *d, Oid relid, Jsonb *former, Jsonb *given, bool warns)
+{
+	Jsonb	   *kept;
+	List	   *names = NIL;
+	ListCell   *lc;
+
+	tk_add_masks(d, relid, tk_no_options(), tk_merge_options(former, given));
+	kept = tk_load_kept_names(d, relid);
+	foreach(lc, tk_parse_table_options(tk_make_mask_option(former), d->name)->masks)
+	{
+		const TkMask *mask = (const TkMask *) lfirst(lc);
+
+		if (tk_has_option(given, mask->column))
+			continue;
+		if (mask->kind == TK_MASK_HASH)
+			tk_check_secret(d, psprintf("column \"%s\" of table %s", mask->column, tk_qualified_name(relid)));
+		if (warns && get_attnum(relid, mask->column) > 0 && !tk_has_option(kept, mask->column))
+			names = lappend(names, pstrdup(mask->column));
+	}
+	if (names != NIL)
+		tk_mark_kept_masks(d, relid, names, true);
+	check_options(d, relid, load_options(d, relid, false), true, false);
+}
+
 /* SQL: kafka.add_table(pipeline name, table regclass, options jsonb) → void */
 Datum
 tk_add_table(PG_FUNCTION_ARGS)
@@ -1145,8 +1170,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 	bool		compacted;
 	Oid			former_root;
 	const TkTableEntry *entry;
-	Jsonb	   *lasting;
-	Jsonb	   *own_masks;
+	Jsonb	   *former_masks;
 	Privileged	saved;
 
 	tk_check_repeated_names(fcinfo, 2);
@@ -1167,20 +1191,13 @@ tk_add_table(PG_FUNCTION_ARGS)
 	detached = entry != NULL && tk_was_never_sent(d, relid);
 	tk_note_sent_columns(d, tk_tables_above_and_below(list_make1_oid(relid)), false);
 
-	/* The caller may not know of the masks that DDL has given the table. */
 	tk_note_chosen_masks(d, relid, options);
-	lasting = unmasked ? nothing : detached ? tk_get_option(entry->options, "mask") : tk_load_kept_masks(d, relid);
-	own_masks = tk_get_option(options, "mask");
-	options = tk_add_ruled_options(d, relid, PG_GETARG_JSONB_P(2));
-	tk_include_table(d, relid, options, saved.user);
-	if (JB_ROOT_COUNT(lasting) > 0)
-	{
-		tk_add_masks(d, relid, nothing, tk_merge_options(lasting, own_masks));
-		options = load_options(d, relid, false);
-		check_options(d, relid, options, true, false);
-	}
-	if (entry != NULL)
-		tk_tell_of_unmasked(d, relid, entry->options, options, true);
+	former_masks = tk_load_mask_option(d, relid);
+	if (unmasked)
+		tk_reveal_names(d, relid, tk_list_option_names(former_masks));
+	tk_include_table(d, relid, tk_add_ruled_options(d, relid, PG_GETARG_JSONB_P(2)), saved.user);
+	if (!unmasked && JB_ROOT_COUNT(former_masks) > 0)
+		keep_former_masks(d, relid, former_masks, tk_get_option(options, "mask"), !detached);
 	tk_check_topics(d, relid);
 	tk_check_default_keys(d, relid);
 	if (compacted)
@@ -1230,7 +1247,6 @@ tk_remove_table(PG_FUNCTION_ARGS)
 
 	tk_begin_privileged(&saved);
 	tk_check_not_included(d, relid);
-	tk_remember_left_out(d, relid);
 	tk_note_departure(tk_find_table_with_topic(d, relid), false);
 	tk_forget_copy(d, relid);	/* while its children count as its own */
 	if ((!OidIsValid(tk_publication_of_table(d, relid)) && load_options(d, relid, false) == NULL) ||
@@ -1263,7 +1279,7 @@ change_masks(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after)
 	Jsonb	   *masks = tk_get_option(after, "mask");
 	ListCell   *lc;
 
-	/* Hints repeat a table's masks, which include the former names of its columns. */
+	/* A table's masks include the former names of its columns. */
 	foreach(lc, tk_list_option_names(tk_get_option(before, "mask")))
 	{
 		if (get_attnum(relid, lfirst(lc)) <= 0)
@@ -1271,7 +1287,7 @@ change_masks(const TkDefinition *d, Oid relid, Jsonb *before, Jsonb *after)
 	}
 	if (JB_ROOT_COUNT(masks) > 0)
 		tk_check_masks(d, relid, tk_parse_table_options(tk_set_option(after, "mask", masks), d->name));
-	tk_tell_of_unmasked(d, relid, before, after, false);
+	tk_tell_of_unmasked(d, relid, before, after);
 }
 
 /* A table that is no part of the pipeline may have kept options.  Returns false if the change isn't about these. */
@@ -1353,9 +1369,28 @@ compare_relatives(const TkDefinition *d, const List *described)
 		tk_follow_options(d, lfirst_oid(lc), false);
 }
 
-/* Ends the call too.  unmasks: the caller means to take off masks that DDL has kept. */
+/* Returns the columns (char *) that the options hide, and that a change of "mask" or "columns" may reveal. */
+static List *
+list_released_columns(const TkDefinition *d, Oid relid, Jsonb *change)
+{
+	List	   *names = NIL;
+	ListCell   *lc;
+
+	if (tk_has_option(change, "mask") && tk_find_option(change, "mask") == NULL)
+		names = tk_list_option_names(tk_load_mask_option(d, relid));
+	foreach(lc, tk_has_option(change, "columns") ? tk_column_names(relid) : NIL)
+	{
+		const TkTableEntry *entry = tk_load_table_entry(d, relid);
+
+		if (entry != NULL && entry->columns != NIL && tk_has_column(entry->columns, lfirst(lc)) == entry->except)
+			names = lappend(names, lfirst(lc));
+	}
+	return names;
+}
+
+/* Ends the call too.  unmasked: the columns (char *) of kafka.unmask(), whose change has all masks that stay. */
 static void
-set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
+set_table(TkDefinition *d, Oid relid, Jsonb *change, const List *unmasked)
 {
 	bool		owned = tk_is_table_of(relid, GetUserId());
 	Privileged	saved;
@@ -1364,6 +1399,7 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 	const TkDescription *described;
 	List	   *relatives = NIL;
 	List	   *sent_before;
+	List	   *released;
 	bool		other_records;
 	char	   *what;
 
@@ -1385,13 +1421,16 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 	tk_begin_privileged(&saved);
 	tk_find_restored_publication(d);
 	tk_note_sent_columns(d, tk_tables_above_and_below(list_make1_oid(relid)), false);
-	if (!unmasks)
-		change = tk_spare_kept_masks(d, relid, change);
-	if (!unmasks && tk_find_option(change, "mask") != NULL)
+	released = list_concat(list_released_columns(d, relid, change), unmasked);
+	if (unmasked == NIL && tk_find_option(change, "mask") != NULL)
+	{
+		tk_note_chosen_masks(d, relid, change);
 		change = tk_set_option(change, "mask",
-							   tk_merge_options(tk_find_ruled_masks(d, relid, false), tk_get_option(change, "mask")));
+							   tk_merge_options(tk_load_mask_option(d, relid), tk_get_option(change, "mask")));
+	}
 	if (owned && tk_waits_for_rule(d, relid) && !tk_has_option(change, "where"))
 	{
+		tk_reveal_names(d, relid, released);
 		tk_change_table_options(d, relid, change);
 		tk_touch_table(relid);	/* the next try to join checks the options */
 		end_call(d, relid, &saved);
@@ -1400,6 +1439,8 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 	if (tk_has_option(change, "mask"))
 		relatives = describe_relatives(d, relid);
 	before = load_options(d, relid, false);
+	if (before == NULL && owned)
+		tk_reveal_names(d, relid, released);
 	if (before == NULL && owned && change_kept_options(d, relid, change))
 	{
 		compare_relatives(d, relatives);
@@ -1416,6 +1457,7 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 	described = tk_describe(tk_make_sent_table(d, relid, tk_make_table_entry(relid, before, d->name)),
 							TK_ASPECT_OPTIONS, NULL);
 	sent_before = tk_sent_children(d, relid);
+	tk_reveal_names(d, relid, released);
 	stored = tk_merge_options(before, change);
 	check_options(d, relid, stored, owned, false);
 	if (tk_has_option(change, "mask"))
@@ -1442,10 +1484,6 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, bool unmasks)
 	if (!tk_has_same_option(before, stored, "children"))
 		tk_follow_children(d, relid, sent_before);
 	compare_relatives(d, relatives);
-
-	/* The tables that have shared its former topic may all mask a column that it has sent in clear. */
-	if (tk_has_option(before, "topic") && tk_has_option(change, "topic"))
-		tk_compare_masked_tables(d, tk_tables_with_given_topic(d->pipeline_id, described->table->entry->settings.topic));
 	end_call(d, relid, &saved);
 }
 
@@ -1456,8 +1494,49 @@ tk_set_table(PG_FUNCTION_ARGS)
 	TkDefinition *d = begin_call(fcinfo, "set_table()");
 
 	tk_check_repeated_names(fcinfo, 2);
-	set_table(d, PG_GETARG_OID(1), PG_GETARG_JSONB_P(2), false);
+	set_table(d, PG_GETARG_OID(1), PG_GETARG_JSONB_P(2), NIL);
 	PG_RETURN_VOID();
+}
+
+static List *
+read_columns(ArrayType *array)
+{
+	List	   *columns = NIL;
+	Datum	   *names;
+	int			n;
+
+	deconstruct_array(array, TEXTOID, -1, false, TYPALIGN_INT, &names, NULL, &n);
+	for (int i = 0; i < n; i++)
+		columns = lappend(columns, TextDatumGetCString(names[i]));
+	return columns;
+}
+
+/* The review remembers a name again if a mask or rule still hides it.  Ends the call too. */
+static void
+forget_names(const TkDefinition *d, const List *columns)
+{
+	Privileged	saved;
+	List	   *described;
+	const ListCell *lc;
+
+	tk_begin_privileged(&saved);
+	described = tk_describe_pipeline(d);
+	foreach(lc, columns)
+	{
+		if (!tk_is_hidden_name(d, lfirst(lc)))
+			ereport(ERROR,
+					(errcode(ERRCODE_UNDEFINED_OBJECT),
+					 errmsg("pipeline \"%s\" has no hidden name \"%s\"", d->name, (char *) lfirst(lc)),
+					 errhint("The table kafka.hidden_name lists the hidden names.")));
+		tk_forget_hidden_name(d, lfirst(lc));
+	}
+	tk_name_memory_changes();
+	compare_relatives(d, described);
+	tk_review_pipeline(d);
+	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
+	tk_end_privileged(&saved);
+	tk_definition_changes(d->pipeline_id);
+	SPI_finish();
 }
 
 /* SQL: kafka.unmask(pipeline name, table regclass, columns text[]) → void */
@@ -1466,9 +1545,15 @@ tk_unmask(PG_FUNCTION_ARGS)
 {
 	TkDefinition *d = begin_call(fcinfo, "unmask()");
 	Oid			relid = PG_GETARG_OID(1);
+	List	   *columns = read_columns(PG_GETARG_ARRAYTYPE_P(2));
 
+	if (PG_ARGISNULL(1))
+	{
+		forget_names(tk_locked_definition(d->name), columns);
+		PG_RETURN_VOID();
+	}
 	tk_check_table(d->name, relid);
 	d = lock_against_ddl(d->name, relid, true);
-	set_table(d, relid, tk_take_off_masks(d, relid, PG_GETARG_ARRAYTYPE_P(2)), true);
+	set_table(d, relid, tk_take_off_masks(d, relid, columns), columns);
 	PG_RETURN_VOID();
 }

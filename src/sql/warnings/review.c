@@ -28,6 +28,7 @@
 #include "server/relayed/relay_copies.h"
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
+#include "sql/masks/hidden_names.h"
 #include "sql/tables/checks.h"
 #include "sql/tables/selection.h"
 #include "sql/tables/table_rules.h"
@@ -323,6 +324,7 @@ tk_review_tables(const TkDefinition *d, const List *relids)
 	CommandCounterIncrement();
 	changed = tk_tables_below(relids);
 	related = tk_tables_above(changed);
+	tk_follow_hidden_names(d, related);
 	warned = tk_filter_tables(d, related, tk_has_warnings);
 	foreach(lc, tk_find_sent_tables(d, related))
 	{

@@ -96,24 +96,22 @@ wait_until { has_kind('copies_all', 'grids', 'value_nulled') } 'the warnings of 
 is(join('|', map { kinds_of($node, 'copies_all', $_) } qw(users amounts grids usual)),
 	'truncated|value_nulled|value_nulled|', 'the TRUNCATE is a warning, and so are values that have become null');
 
-# [ table, what it shows, the columns with a WARNING, whether kafka.warnings has it, SQL ]
-foreach my $case (
-	[ 'shadow', 'a shadow table', 'email', 1, 'CREATE TABLE shadow (LIKE users INCLUDING ALL)' ],
-	[ 'backup', 'a copy by a query', 'email', 1, 'CREATE TABLE backup AS SELECT * FROM users WHERE false' ],
-	[ 'ids', 'a copy of other columns', '', 0, 'CREATE TABLE ids AS SELECT id FROM users WHERE false' ],
-	[ 'safe', 'a copy that gets its mask in time', 'email', 0, <<'SQL' ],
+query($node, <<'SQL');
+CREATE TABLE shadow (LIKE users INCLUDING ALL);
+CREATE TABLE backup AS SELECT * FROM users WHERE false;
+CREATE TABLE ids AS SELECT id FROM users WHERE false;
 BEGIN; CREATE TABLE safe (LIKE users INCLUDING ALL);
 SELECT kafka.set_table('copies_all', 'safe', '{"mask": {"email": "omit"}}'); COMMIT;
-SQL
-	[ 'part_1', 'a partition that is attached empty', 'email', 0, <<'SQL' ],
 BEGIN; CREATE TABLE part_1 (LIKE parted INCLUDING ALL);
 ALTER TABLE parted ATTACH PARTITION part_1 FOR VALUES IN (1); COMMIT;
 SQL
-	[ 'part_2', 'a partition that is filled first', 'email', 1, <<'SQL' ],
-BEGIN; CREATE TABLE part_2 (LIKE parted INCLUDING ALL); INSERT INTO part_2 VALUES (2, 'secret');
-ALTER TABLE parted ATTACH PARTITION part_2 FOR VALUES IN (2); COMMIT;
-ALTER TABLE part_2 SET (fillfactor = 90);
-SQL
+is(join(' ', grep { has_kind('copies_all', $_, 'hidden_name') } qw(shadow backup ids safe part_1)), 'shadow backup',
+	'a copy of a table has a warning if only the name hides its column');
+is(query($node, q(SELECT count(*) FROM kafka.pipeline_columns WHERE "column" = 'email' AND sent_as <> 'omit'
+	AND pipeline = 'copies_all')), 0, '... and no copy is sent in clear');
+
+# [ table, what it shows, the columns with a WARNING, whether kafka.warnings has it, SQL ]
+foreach my $case (
 	[ 'users', 'other new columns', '', 0, 'ALTER TABLE users ADD email_verified bool, ADD emailer text' ],
 	[ 'users', 'a column that is rolled back', 'email2', 0,
 		'BEGIN; SAVEPOINT s; ALTER TABLE users ADD email2 text; ROLLBACK TO s; COMMIT' ],

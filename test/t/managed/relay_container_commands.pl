@@ -148,7 +148,9 @@ catch_up($relay);
 like(run(qw(repair daily --yes --delete-stale --expired)), qr/^0: .*also delete.*equal \(4 matching/s,
 	'a repair brings the row that was written meanwhile');
 
-query($relay, q(SELECT kafka.alter_pipeline('daily', '{"column_rules": null}')));
+# Only version 1 gives the warning rule_lost.
+query($relay, q(SELECT kafka.relay_warn(pipeline_id, 'orders', 'rule_lost', 'no rule matches phone', '{}') FROM kafka.pipeline
+	WHERE name = 'daily'));
 query($source, 'TRUNCATE orders; INSERT INTO orders DEFAULT VALUES');
 catch_up($relay);
 like(join(' ', map { "$_->{pipeline}:$_->{kind}" } @{ run_json('status')->{warnings} }),

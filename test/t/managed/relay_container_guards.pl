@@ -103,7 +103,12 @@ foreach my $case (
 	[ 'secrets', 'secrets|itemz', exclude_slip => qr/source: "itemz" .* nearly matches table public.items/ ],
 	[ '${URL}', address_of($source, 'staging'), url => qr/"url" leads to a database that this relay has not followed/ ],
 	[ '${KEY}', '${KEY}_2',   mask_key => qr/"mask_key" would change/ ],
-	[ 'hash',   'none',       column   => qr/"phone" of table public.orders would be sent in clear instead of hashed/ ],
+	[
+		'hash', 'none',
+		column           => qr/"phone" of table public.orders would be sent in clear instead of hashed/,
+		column_rule_lost => qr/no longer hides later columns that match ".*phone"/
+	],
+	[ '.*[.]phone', 'public[.]orders[.]phone', column_rule_lost => qr/no longer hides later columns that match/ ],
 	[ 'card: omit', 'card: omit, id: hash', key_column => qr/"id" of the key of table public.orders would be hashed/ ],
 	[ $option, 'topic_prefix: other', topic    => qr/would go to other.public.orders instead of guarded/ ],
 	[ $option, 'bare_key: true',      key_form => qr/table public.orders has a new key/ ],
@@ -180,7 +185,8 @@ like(apply($allow . $ruled), qr/^0: /, 'a code in the file allows its own change
 $refusal = apply($file);
 objects($refusal, column_rule_lost => qr/no longer hides later columns that match ".*iban"/);
 $container->write_file(edit('hash', 'none'));
-objects($container->allow($refusal), column => qr/"phone" of table public.orders would be sent in clear/);
+objects($container->allow($refusal), column => qr/"phone" of table public.orders would be sent in clear/,
+	column_rule_lost => qr/phone/, column_rule_lost => qr/iban/);
 $container->write_file($file);
 like($container->allow($refusal), qr/^0: /, 'the code of --allow allows its own change');
 
@@ -195,7 +201,10 @@ $file .= "    include: public.staff\n";
 like(apply($file), qr/^0: /, 'with its own "include" the file takes over a pipeline of SQL');
 
 # Without a terminal a command says what it would do, and does nothing.
-query($relay, q(SELECT kafka.alter_pipeline('guarded', '{"column_rules": null}')));
+# Only version 1 gives the warning rule_lost.
+query($relay, q(SELECT kafka.alter_pipeline('guarded', '{"column_rules": null}');
+	SELECT kafka.relay_warn(pipeline_id, 'orders', 'rule_lost', 'no rule matches phone', '{}') FROM kafka.pipeline
+	WHERE name = 'guarded'));
 like(run(@$_[ 1 .. $#$_ ]), qr/^1: .*$_->[0].*Add --yes/s, "$_->[1] needs a yes")
   foreach [ 'public.orders, to guarded.public.orders.*reveal columns', qw(repair guarded) ],
   [ 'will send all rows.*reveal columns.*phone', qw(resync guarded) ],

@@ -287,4 +287,19 @@ is_deeply(value((consume('ru.public.renamed'))[-1])->{after},
 	{ id => 1, new_name => 'Ann', new_phone => '5', city => 'Rome', new_pin => '*' },
 	'renamed columns keep their masks');
 
+# The column card may be hidden under a new name, or under that of another column.
+foreach my $case (
+	[ '(id, name, new_card, city)', 'id name card city', 'new_card' ],
+	[ '(id, card, name, city)',     'id name card city', 'name' ],
+	[ '(id, name)',                 'id name card',      'name' ])
+{
+	my ($new, $old, $expected) = @$case;
+	my $number = 0;
+	my $columns = join ', ', map { sprintf '{"name": "%s", "number": %d}', $_, ++$number } $new =~ /\w+/g;
+
+	is(query($relay, 'CREATE TEMP TABLE t (' . join(', ', map { $_ eq 'id' ? 'id int' : "$_ text" } split ' ', $old)
+		  . qq[); SELECT string_agg(new_name, ' ') FROM kafka.relay_list_renames('t', '{"columns": [$columns]}')
+		WHERE old_name = 'card' AND new_name <> 'id']), $expected, "($old) has become $new");
+}
+
 done_testing();

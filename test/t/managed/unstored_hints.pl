@@ -21,7 +21,8 @@ my ($pipeline, %in) = ('uh');
 my $only_calls = 'its hint changes no table and reads no row';
 my %undecided_by_cases = (
 	(map { ($_ => $only_calls) } qw(kept_hidden rule_lost sent_otherwise topic_shared topic_expires metadata_lost
-		old_value_cut versions_lost)),
+		old_value_cut versions_lost hidden_name)),
+	late_mask         => 'its hint is a rebuild, which has its own tests',
 	(map { ($_ => 'its hint leads to kafka.relays') } qw(subscription_stopped subscription_copying)),
 	subscription_gap  => 'only older releases give it',
 	compressed_chunks => 'no copy is a hypertable',

@@ -324,12 +324,13 @@ subtest 'a second call lacks a rule' => sub {
 	in_both(rules(@phone));
 	foreach my $database (@databases)
 	{
-		like(read_warning($database, qw(members rule_lost reason)), qr/in clear: "email", "city"$/, 'the warning');
-		wait_until { read_warning($database, qw(members rows_missing auto_repair)) =~ /rule_lost/ } 'auto_repair';
+		like(read_warning($database, qw(members hidden_name reason)), qr/"email" and 1 more/, 'the warning');
+		settle($node, "ruled_$database", database => $database);
 	}
-	last_is('members', { id => 1, phone => '555' }, 'auto_repair sends nothing');
-	in_both(rules(@phone, '.*\.email' => 'omit'));
-	follow_each_hint('members', 'rule_lost');
+	migrate(q(UPDATE members SET phone = '556'));
+	last_is('members', { id => 1 }, 'the columns stay hidden');
+	in_both(q(SELECT kafka.unmask(%p, 'members', '{city}'), kafka.dismiss_warnings(%p, kind => 'late_mask'),
+		kafka.dismiss_warnings(%p, kind => 'hidden_name')));
 	wait_until { kinds_of($node, "ruled_$_", 'members', $_) eq '' } 'auto_repair' foreach @databases;
 	last_is('members', { id => 1, city => 'Rome' }, '... until the user acts');
 	drop('members');
@@ -341,8 +342,7 @@ subtest 'a second call lacks a rule' => sub {
 	catch_up($node);
 	last_is('sessions', undef, '... gets no snapshot when the key loses its rule');
 	in_both(rules('.*\.token' => 'hash'));
-	wait_until { kinds_of($node, "ruled_$_", 'sessions', $_) eq '' } 'auto_repair' foreach @databases;
-	last_is('sessions', { token => $hash }, '... and is repaired when the key has a rule again');
+	last_is('sessions', { token => $hash }, '... and is sent when the key has a rule again');
 	in_both(q(SELECT kafka.alter_pipeline(%p, '{"auto_repair": "off"}')));
 	drop('sessions');
 };
@@ -362,7 +362,7 @@ subtest 'a removed rule holds for earlier commits' => sub {
 	query($_->[0], q(INSERT INTO notes VALUES (1, 'private'); UPDATE notes SET note = 'cleaned'), database => $_->[1])
 	  foreach [ $source, 'postgres' ], [ $node, 'direct' ];
 	wait_until { query($node, 'SELECT note FROM notes') eq 'cleaned' } 'the copy';
-	in_both(rules() . '; SELECT kafka.dismiss_warnings(%p)');
+	in_both(rules() . q(; SELECT kafka.unmask(%p, NULL, '{note}'), kafka.dismiss_warnings(%p)));
 	$node->restart;
 	in_both('CALL kafka.resume(%p)');
 	last_is('notes', { id => 1 }, 'the rule is read as of the change');
@@ -446,7 +446,8 @@ subtest 'a restore' => sub {
 	system_or_bail('pg_restore', '-d', $node->connstr('direct'), "$dump.early");
 	in_both(q(CALL kafka.resume(%p); SELECT kafka.wait_for_snapshots(%p); CALL kafka.pause(%p);
 		INSERT INTO notes VALUES (2, 'private'); DELETE FROM notes; INSERT INTO calls_1 VALUES (2, 'private');)
-		  . rules() . q(; INSERT INTO notes VALUES (3, 'open'); CALL kafka.resume(%p)));
+		  . rules() . q(; SELECT kafka.unmask(%p, 'notes', '{note}'); INSERT INTO notes VALUES (3, 'open');
+		 CALL kafka.resume(%p)));
 	last_is('notes', { id => 3, note => 'open' }, 'the rules hold, also as of the change');
 	last_is('calls_1', { id => 2, pin => '*' }, 'a mask that was kept holds');
 	in_both(q(SELECT kafka.set_table(%p, 'calls_1', '{"mask": {"id": "hash"}}');

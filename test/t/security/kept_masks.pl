@@ -1,4 +1,4 @@
-# A mask is never lost silently: the call that would lose it is refused, the mask is kept, or there is a warning.
+# A mask is never lost silently: the call that would lose it is refused, or the mask is kept.
 use strict;
 use warnings;
 
@@ -111,6 +111,7 @@ subtest 'a partition is detached' => sub {
 	is(sent_columns('visits_leaf'), 'id name', 'so does a partition of it');
 	query($node, q(SELECT kafka.add_table('kept', 'calls_part', '{"mask": {"name": "omit"}}')));
 	is(sent_columns('calls_part'), 'id', 'new masks are added to them');
+	query($node, q(SELECT kafka.unmask('kept', 'calls_part', '{name}'), kafka.unmask('kept', NULL, '{name}')));
 
 	query($node, q(SELECT kafka.add_table('kept', 'archive')));
 	query($node, 'ALTER TABLE archive ATTACH PARTITION moved_part DEFAULT');
@@ -123,11 +124,8 @@ subtest 'a partition is detached' => sub {
 	is(sent_columns('archive'), 'id name', '... indeed');
 	query($node, q(SELECT kafka.set_table('kept', 'archive', '{"mask": null}')));
 	is(sent_columns('archive'), 'email id name', '... until set_table() takes them off');
-	like(
-		messages_of(q(SELECT kafka.add_table('kept', 'moved_part', '{"mask": null}'))),
-		qr/WARNING:  pipeline "kept" sends column "email" of table public.moved_part in clear/,
-		'null takes them off');
-	is(sent_columns('moved_part'), 'email id name', '... indeed');
+	query($node, q(SELECT kafka.add_table('kept', 'moved_part', '{"mask": null}')));
+	is(sent_columns('moved_part'), 'email id name', 'null takes them off');
 };
 
 subtest 'a partition is detached twice' => sub {
@@ -144,7 +142,7 @@ SQL
 };
 
 subtest 'a table is removed' => sub {
-	my $warning = qr/WARNING:  pipeline "kept" sends column "email" of table public.users in clear.*DETAIL: .*"hash"/s;
+	my $warning = qr/^hash\|kept_hidden$/m;
 
 	create_partitioned('family');
 	query($node, <<"SQL");
@@ -154,10 +152,12 @@ SELECT kafka.remove_table('kept', 'users');
 SELECT kafka.remove_table('kept', 'family');
 SELECT kafka.add_table('kept', 'family_leaf');
 SQL
-	my $add = q(BEGIN; SELECT kafka.add_table('kept', 'users'); ROLLBACK);
-	like(messages_of($add), $warning, 'adding it without its masks gives a warning');
+	my $add = q(BEGIN; SELECT kafka.add_table('kept', 'users');
+		SELECT sent_as, kind FROM kafka.pipeline_columns JOIN kafka.warnings USING ("table")
+		WHERE "table" = 'users'::regclass AND "column" = 'email'; ROLLBACK);
+	like(query($node, $add), $warning, 'it returns with its masks, and a warning');
 	forget_removed_tables();
-	like(messages_of($add), $warning, '... also much later');
+	like(query($node, $add), $warning, '... also much later');
 	is(messages_of("BEGIN; SELECT kafka.add_table('kept', 'users', '$omit'); ROLLBACK"), '', '... but not with masks');
 
 	my $dump = PostgreSQL::Test::Utils::tempdir() . '/kept.dump';
@@ -183,18 +183,15 @@ SQL
 };
 
 subtest 'a table is dropped' => sub {
-	like(
-		messages_of('DROP TABLE orders'),
-		qr/WARNING:  the masks of table public.orders in pipeline "kept" are dropped with it.*"email": "omit"/s,
-		'a warning names its masks');
-	unlike(messages_of('SET client_min_messages = warning; DROP TABLE users, archive CASCADE'),
-		qr/mask|ERROR/, 'there is none for a removed table, or one without masks');
+	query($node, 'DROP TABLE orders, users, archive CASCADE');
 	wait_until {
 		sent_columns('plain');
 		with_new_worker { start_anew($node, 'kept') } $node, 'kept';
 		query($node, 'SELECT count(*) FROM kafka.pipeline_table WHERE "table" NOT IN (SELECT oid FROM pg_class)')
 		  eq '0';
 	} 'the masks of dropped tables to go';
+	query($node, q(CREATE TABLE orders (LIKE plain INCLUDING ALL); SELECT kafka.add_table('kept', 'orders')));
+	is(sent_columns('orders'), 'id name', 'their names stay hidden');
 };
 
 subtest 'a table is masked only by a table below it, which goes' => sub {
@@ -221,10 +218,9 @@ CREATE TABLE base (LIKE plain INCLUDING ALL);
 CREATE TABLE heir (PRIMARY KEY (id)) INHERITS (base);
 SELECT kafka.add_table('kept', 'base'), kafka.add_table('kept', 'heir', '$omit'), kafka.remove_table('kept', 'heir');
 SQL
-	like(
-		messages_of("BEGIN; $_; ROLLBACK"),
-		qr/WARNING:  pipeline "kept" sends column "email" of table public.base in clear/,
-		"with inheritance there is a warning: $_") foreach 'DROP TABLE heir', 'ALTER TABLE heir NO INHERIT base';
+	is(query($node, qq(BEGIN; $_; SELECT sent_as FROM kafka.pipeline_columns
+		WHERE "table" = 'base'::regclass AND "column" = 'email'; ROLLBACK)), 'omit', "so does a parent: $_")
+	  foreach 'DROP TABLE heir', 'ALTER TABLE heir NO INHERIT base';
 };
 
 subtest 'a column is renamed' => sub {

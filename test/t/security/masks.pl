@@ -289,12 +289,13 @@ query($node, q(CALL kafka.pause('masks_own')));
 query($node, q(INSERT INTO accounts VALUES (12, 'Geheim12', '1MB', 'open')));
 query($node, q(INSERT INTO customers VALUES (12, 'Geheim12')));
 query($node, q(SELECT kafka.set_table('masks_own', 'customers', '{"mask": {"email": {"truncate": 100}}}')));
-my ($status, undef, $notices) = $node->psql('postgres', q(SELECT kafka.set_table('masks_own', 'accounts', '{"mask": {"note": "omit"}}')));
+my ($status, undef, $notices) = $node->psql('postgres', q(SELECT kafka.set_table('masks_own', 'accounts', '{"mask": {"note": "omit"}}'),
+	kafka.unmask('masks_own', 'accounts', '{person,size}')));
 like($notices, qr/accounts is now sent with .*"person" in clear instead of/, 'who takes a mask off is told so');
 query($node, q(SELECT kafka.remove_table('masks_own', 'elders')));
 (undef, undef, $notices) = $node->psql('postgres', q(SELECT kafka.add_table('masks_own', 'elders')));
-like($notices, qr/WARNING:  pipeline "masks_own" sends column "word" of table public.elders in clear from now on/,
-	'… also who removes a table and adds it again without its masks');
+like($notices, qr/WARNING: .*table public.elders keeps the mask that column "word" had/,
+	'a table that is removed and added again keeps its masks');
 query($node, q(INSERT INTO accounts VALUES (13, 'public', '1MB', 'open')));
 query($node, q(CALL kafka.resume('masks_own')));
 all_sent($node, 'masks_own');

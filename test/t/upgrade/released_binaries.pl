@@ -343,6 +343,8 @@ sub continue_state_of_1_5
 {
 	my ($node, $tag) = @_;
 
+	is(query($node, qq(SELECT string_agg("column", ' ' ORDER BY "column") FROM kafka.hidden_name
+		WHERE pipeline = '${tag}_ruled' AND "table" = '')), 'contact', 'the update has remembered the hidden name');
 	query($node, "INSERT INTO ruled VALUES (2, 'secret', 'clear'); CALL kafka.resume('${tag}_ruled')");
 	settle($node, "${tag}_ruled");
 	is_deeply([ values_of('after', consume("${tag}_ruled.public.ruled")) ],
@@ -376,7 +378,7 @@ sub continue_state_of_1_6
 
 	query($node, qq(SELECT kafka.set_table('${tag}_revealed', 'revealed', '{"mask": {"email": "omit"}}')));
 	like(query($node, "SELECT reason FROM kafka.warnings WHERE pipeline = '${tag}_revealed' AND kind = 'rule_lost'"),
-		qr/in clear: "city"$/, 'the warning rule_lost lasts for the column on which nothing has decided');
+		qr/in clear: "email", "city"$/, 'the warning rule_lost lasts until it is dismissed');
 	query($node, "CALL kafka.drop_pipeline('${tag}_revealed', force => true)");
 	return;
 }

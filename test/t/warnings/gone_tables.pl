@@ -95,9 +95,9 @@ is_deeply([ $said =~ /WARNING:  (.*)/g ],
 	'the client hears only of the warning that stays');
 
 query($node, <<'SQL');
-CREATE TABLE people (id int PRIMARY KEY, email text);
-SELECT kafka.set_table('gone', 'people', '{"mask": {"email": "omit"}}');
-CREATE TABLE leaked AS TABLE people;
+CREATE TABLE leaked (id int PRIMARY KEY, email text);
+SELECT kafka.set_table('gone', 'leaked', '{"mask": {"email": "omit"}}');
+ALTER TABLE leaked ADD email_new text;
 DROP TABLE leaked;
 SQL
 my $leak = q(FROM kafka.warnings WHERE kind = 'unmasked_copy');

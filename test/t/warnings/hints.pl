@@ -32,7 +32,10 @@ my %elsewhere = (
 	upgraded => 'upgrade/pg_upgrade.pl', compressed_chunks => 'neighbours/timescaledb.pl',
 	metadata_lost => 'formats/lost_schemas.pl', topic_expires => 'brokers/changed_settings.pl',
 	old_value_cut => 'records/cut_values.pl', versions_lost => 'pipelines/giving_way.pl',
-	map { ($_ => 'security/column_rules.pl') } qw(kept_hidden rule_lost sent_otherwise));
+	map { ($_ => 'security/column_rules.pl') } qw(kept_hidden sent_otherwise));
+$elsewhere{hidden_name} = 'security/hidden_names.pl';
+$elsewhere{late_mask}   = 'security/late_masks.pl';
+$elsewhere{rule_lost}   = 'upgrade/released_binaries.pl';
 
 my ($pipeline, %in);    # the pipeline in work, and its database
 

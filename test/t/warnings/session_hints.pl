@@ -87,11 +87,11 @@ query($node, <<'SQL');
 CREATE TABLE in_people (id int PRIMARY KEY, mail text, phone text);
 SELECT kafka.set_table('said', 'in_people', '{"mask": {"mail": "omit", "phone": "omit"}}');
 SQL
-follow_hint($node, $_, [qr/set_table/]) foreach hints_of('CREATE TABLE in_copy (LIKE in_people INCLUDING ALL)');
-is(masks_of('in_copy'), masks_of('in_people'), 'the hint for a second copied column keeps the mask of the first');
-query($node, 'CREATE TABLE in_later (LIKE in_people INCLUDING ALL)');
-follow_warning_hint($node, 'in_later', 'unmasked_copy', [ qr/set_table/, qr/dismiss/ ]);
-is(masks_of('in_later'), masks_of('in_people'), '... and that of the stored warning hides both');
+follow_hint($node, $_, [qr/set_table/]) foreach hints_of('ALTER TABLE in_people ADD mail2 text, ADD phone2 text');
+is(scalar(() = masks_of('in_people') =~ /omit/g), 4, 'the hint for a second copied column keeps the mask of the first');
+query($node, 'ALTER TABLE in_people ADD mail3 text, ADD phone3 text');
+follow_warning_hint($node, 'in_people', 'unmasked_copy', [ qr/set_table/, qr/dismiss/ ]);
+is(scalar(() = masks_of('in_people') =~ /omit/g), 6, '... and that of the stored warning hides both');
 query($node, q(SELECT kafka.dismiss_warnings('said')));
 
 my $hash = q(SELECT kafka.set_table('said', 'in_copy', '{"mask": {"mail": "hash"}}'));

@@ -100,6 +100,13 @@ class GuardsTest(unittest.TestCase):
         self.assertEqual(self.list_objections(), ['column "card" of table t would be sent in clear instead of omitted',
                                                   '"column_rules" no longer hides later columns that match ".*"'])
 
+    def test_a_used_rule_may_only_grow(self) -> None:
+        self.before.options["column_rules"] = make_rules((".*[.](card|iban)", "omit"))
+        self.before.tables["t"].columns["card"] = Column("omit", "omit", ".*[.](card|iban)")
+        for pattern, count in (".*[.]card", 1), (".*[.](iban|pin|card)", 0), (".*[.]card|.*[.]iban", 0):
+            self.after.options["column_rules"] = make_rules((pattern, "omit"))
+            self.assertEqual(len(self.list_objections()), count, pattern)
+
     def test_only_a_weaker_mask_reveals(self):
         for length, count in (1, 0), (3, 1):
             self.columns["name"] = Column("truncate", {"truncate": length})
@@ -129,11 +136,7 @@ class GuardsTest(unittest.TestCase):
         self.assertEqual(list(warn_of_late_masks("p", self.before, self.after)), [])
         self.before.written_topics = {"topic": 1}
         warning, = warn_of_late_masks("p", self.before, self.after)
-        self.assertRegex(str(warning), r'(?s)topic "topic" keeps .* "name" truncated to 2\n.*'
-                                       r"""table t the option "topic: topic-2"(?!.*resync).*delete topic""")
-        self.after.options = {**self.after.options, "auto_repair": "off"}
-        warning, = warn_of_late_masks("p", self.before, self.after)
-        self.assertIn("SELECT kafka.resync('p', 't')", str(warning))
+        self.assertRegex(str(warning), r'(?s)topic "topic" keeps .* "name" truncated to 2\n.*kafka-relay rebuild p t')
         self.after.written_topics = {"topic": 1}
         self.assertEqual(list(warn_of_late_masks("p", self.after, self.before)), [])
 

@@ -1,0 +1,100 @@
+/*
+ * late_masks.c
+ *	  Acts on a mask that comes when the table's topic has records already.
+ *
+ *	SELECT kafka.set_table('shop', 'users', '{"mask": {"email": "hash"}}');		-- users has been sent for a year
+ *
+ * Kafka changes no record.  So the rows are sent again, which replaces the clear values in consumers' copies, and lets
+ * compaction remove the old records.  The warning late_mask stays until the topic has no record from before the mask
+ * (worker/old_records.c).  A masked key is a new key, whose records replace nothing.  Only kafka.rebuild() helps then.
+ */
+#include "postgres.h"
+
+#include "utils/timestamp.h"
+
+#include "server/catalog/journal.h"
+#include "server/catalog/snapshot_request.h"
+#include "server/catalog/warning_messages.h"
+#include "server/catalog/warnings.h"
+#include "server/runtime/table_changes.h"
+#include "server/table/column_masks.h"
+#include "server/table/table_key.h"
+#include "server/table/table_topic.h"
+#include "sql/masks/late_masks.h"
+#include "sql/tables/checks.h"
+#include "sql/warnings/compaction.h"
+
+/*
+ * A snapshot replaces the record of each key, also of a row that a repair finds equal because its value is null.
+ * Without compaction or snapshots the topic may lack old rows on purpose, and a repair spares these.
+ */
+static void
+send_rows_again(const TkSentTable *table)
+{
+	TkWarning	warning = {.kind = TK_WARNING_REWRITTEN,.table = table->relid};
+	ListCell   *lc;
+
+	if (!tk_sends_any_rows(table->d, table->relid))
+		return;
+	if (table->options->auto_repair == TK_AUTO_REPAIR_OFF || !table->options->snapshot ||
+		!tk_is_known_as_compacted(table))
+	{
+		warning.reason = psprintf("table %s has new masks, but the last records of its rows lack them",
+								  tk_qualified_name(table->relid));
+		tk_warn(table->d, &warning);
+		return;
+	}
+	foreach(lc, tk_sent_leaves(table))
+	{
+		/* tk_follow_options() has begun an unfinished snapshot anew. */
+		if (!tk_is_unfinished(table->d, lfirst_oid(lc)))
+			tk_request_copy(table->d, lfirst_oid(lc), TK_REPEAT_OPTIONS);
+	}
+}
+
+void
+tk_follow_late_masks(const TkSentTable *table, const char *topic, const List *columns)
+{
+	const TkDefinition *d = table->d;
+	TkWarning	warning = {.kind = TK_WARNING_LATE_MASK,.table = table->relid,.topic = topic};
+	List	   *key = tk_parse_table_options(table->entry->options, d->name)->keys;
+	bool		is_left = strcmp(topic, tk_topic_of_table(d, table->relid, table->entry)) != 0;
+	bool		has_new_key = false;
+	StringInfo	names = makeStringInfo();
+	const ListCell *lc;
+
+	if (key == NIL)
+		key = tk_default_key(d, table->relid, table->operations);
+	foreach(lc, columns)
+	{
+		const char *name = ((const TkColumnMask *) lfirst(lc))->name;
+
+		appendStringInfo(names, "%s\"%s\"", names->len > 0 ? ", " : "", name);
+		has_new_key |= tk_has_column(key, name);
+	}
+	warning.reason = psprintf("topic \"%s\" has records of table %s from before the mask of %s%s", topic,
+							  tk_qualified_name(table->relid), names->data,
+							  has_new_key ? ", whose keys no later record replaces" : "");
+	tk_warn(d, &warning);
+	tk_note(TK_NOTE_LATE_MASK, table->relid, (Oid) d->pipeline_id, NULL);
+	tk_note_table_change();
+	if (!is_left && !has_new_key && key != NIL)
+		send_rows_again(table);
+}
+
+void
+tk_date_late_masks(void)
+{
+	TkCell		latest = TK_CELL("latest", TimestampTzGetDatum(GetCurrentTimestamp()));
+	ListCell   *each;
+	ListCell   *lc;
+
+	foreach(each, tk_take_notes(TK_NOTE_LATE_MASK))
+	{
+		const TkNote *note = (const TkNote *) lfirst(each);
+
+		foreach(lc, OidIsValid(tk_catalog_oid()) ?
+				tk_find_warnings((int32) note->other, note->relid, TK_WARNING_LATE_MASK) : NIL)
+			(void) tk_update_row(lfirst(lc), TK_CELLS(latest));
+	}
+}

@@ -1,0 +1,50 @@
+# A mask that comes late has the rows sent again, and a warning stays until Kafka has dropped the old records.
+use strict;
+use warnings;
+
+use KafkaRequest;
+use Swaps qw(kinds_of warnings_of);
+use Test::More;
+use TransactionalKafka;
+
+my $node = new_node('main');
+
+sub mask { return qq(SELECT kafka.set_table('late', '$_[0]', '{"mask": {"email": $_[1]}}')); }
+
+# Returns the last value of email for each id.
+sub last_values { return { map { @{ value($_) }{qw(id email)} } consume("late.public.$_[0]") }; }
+
+create_server($node);
+query($node, <<'SQL');
+CREATE USER MAPPING FOR CURRENT_USER SERVER kafka OPTIONS (mask_key 'a secret that is long enough for a hash');
+CREATE TABLE guests (id int PRIMARY KEY, email text);
+CREATE TABLE expiring (LIKE guests INCLUDING ALL);
+CREATE TABLE logins (email text PRIMARY KEY);
+INSERT INTO guests VALUES (1, 'ann@example.com'), (2, NULL);
+INSERT INTO expiring TABLE guests;
+INSERT INTO logins VALUES ('ann@example.com');
+SQL
+KafkaRequest::make_topic(broker(), 'late.public.expiring', 1);
+create_pipeline($node, 'late', tables => [qw(guests expiring logins)],
+	options => { envelope => 'plain', topic_partitions => 1 });
+settle($node, 'late');
+
+like(warnings_of($node, mask('guests', '{"replace": "*"}')), qr/"late.public.guests" has records .* mask of "email"/,
+	'the call warns');
+settle($node, 'late');
+is(scalar(() = consume('late.public.guests')), 4, 'each key of a compacted topic gets a new record');
+is_deeply(last_values('guests'), { 1 => '*', 2 => undef }, '... with the mask');
+
+query($node, mask('expiring', '"omit"'));
+wait_until { kinds_of($node, 'late', 'expiring') eq 'late_mask' } 'the repair';
+is_deeply(last_values('expiring'), { 1 => undef, 2 => undef }, 'another topic is repaired');
+
+query($node, mask('logins', '"hash"'));
+like(query($node, q(SELECT reason, hint FROM kafka.warnings WHERE "table" = 'logins'::regclass AND kind = 'late_mask')),
+	qr/no later record replaces.*CALL kafka.rebuild\('late', 'public.logins'\)/, 'a masked key needs a rebuild');
+
+KafkaRequest::empty_partition(broker(), 'late.public.expiring', 0);
+wait_until { kinds_of($node, 'late', 'expiring') eq '' } 'the warning to end';
+is(kinds_of($node, 'late', 'guests'), 'late_mask', 'the warning ends with the old records, and not before');
+
+done_testing();
