@@ -375,7 +375,9 @@ tk_describe_masks(TkRelation *relation, Relation root)
 		if (now == NULL && then == NULL)
 			continue;
 		mask = tk_copy_mask(tk_reveals(then, now) ? then : now, column->name);
-		changed |= !tk_masks_alike(now, then);
+
+		/* Decoding can't tell whether a name has been revealed since. */
+		changed |= !tk_masks_alike(now, then) || tk_column_by_number(today, column->number)->origin == TK_BY_NAME;
 
 		/*
 		 * The start has found no secret, but no hash in today's masks either: this one was taken off with its

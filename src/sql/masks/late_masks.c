@@ -26,18 +26,20 @@
 
 /*
  * A snapshot replaces the record of each key, also of a row that a repair finds equal because its value is null.
- * Without compaction or snapshots the topic may lack old rows on purpose, and a repair spares these.
+ * Without compaction or snapshots the topic may lack old rows on purpose, and a repair spares these.  It also waits
+ * while a warning says that the rows may show too much.
  */
 static void
 send_rows_again(const TkSentTable *table)
 {
 	TkWarning	warning = {.kind = TK_WARNING_REWRITTEN,.table = table->relid};
+	uint64		doubts = TK_WARNING_BIT(TK_WARNING_UNMASKED_COPY) | TK_WARNING_BIT(TK_WARNING_RULE_LOST);
 	ListCell   *lc;
 
 	if (!tk_sends_any_rows(table->d, table->relid))
 		return;
 	if (table->options->auto_repair == TK_AUTO_REPAIR_OFF || !table->options->snapshot ||
-		!tk_is_known_as_compacted(table))
+		!tk_is_known_as_compacted(table) || tk_has_caused_warning(table->d, table->relid, doubts))
 	{
 		warning.reason = psprintf("table %s has new masks, but the last records of its rows lack them",
 								  tk_qualified_name(table->relid));

@@ -317,7 +317,8 @@ subtest 'renames and DETACH' => sub {
 subtest 'a second call lacks a rule' => sub {
 	my @phone = ('.*\.phone' => 'omit');
 
-	in_both(rules('.*\.(email|city)' => 'omit') . q(; SELECT kafka.alter_pipeline(%p, '{"auto_repair": "all"}')));
+	in_both(rules('.*\.(email|city)' => 'omit') . q(; SELECT kafka.alter_pipeline(%p, '{"auto_repair": "all"}'),
+		kafka.unmask(%p, NULL, '{phone}')));
 	migrate(q(CREATE TABLE members (id int PRIMARY KEY, email text, city text, phone text);
 		INSERT INTO members VALUES (1, 'private', 'Rome', '555')));
 	last_is('members', { id => 1, phone => '555' }, 'the first rule');
@@ -362,7 +363,7 @@ subtest 'a removed rule holds for earlier commits' => sub {
 	query($_->[0], q(INSERT INTO notes VALUES (1, 'private'); UPDATE notes SET note = 'cleaned'), database => $_->[1])
 	  foreach [ $source, 'postgres' ], [ $node, 'direct' ];
 	wait_until { query($node, 'SELECT note FROM notes') eq 'cleaned' } 'the copy';
-	in_both(rules() . q(; SELECT kafka.unmask(%p, NULL, '{note}'), kafka.dismiss_warnings(%p)));
+	in_both(rules() . q(; SELECT kafka.dismiss_warnings(%p), kafka.unmask(%p, NULL, '{note}')));
 	$node->restart;
 	in_both('CALL kafka.resume(%p)');
 	last_is('notes', { id => 1 }, 'the rule is read as of the change');
@@ -438,7 +439,7 @@ subtest 'a restore' => sub {
 	system_or_bail('pg_dump', '-Fc', '-f', $dump, '-T', 'apart_*', $node->connstr('direct'));
 	system_or_bail('pg_dump', '-Fc', '-f', "$dump.$_", '-t', "apart_$_", $node->connstr('direct'))
 	  foreach qw(early late);
-	in_both('CALL kafka.drop_pipeline(%p)');
+	in_both('CALL kafka.drop_pipeline(%p, force => true)');
 	query($node, $_) foreach 'DROP DATABASE direct (FORCE)', 'CREATE DATABASE direct';
 
 	# From version 18 on the dump adds the excluded tables to their publications, and these statements fail.
@@ -453,10 +454,11 @@ subtest 'a restore' => sub {
 	in_both(q(SELECT kafka.set_table(%p, 'calls_1', '{"mask": {"id": "hash"}}');
 		INSERT INTO calls_1 VALUES (3, 'private'); ALTER TABLE far_unsent RENAME TO far));
 	last_is('calls_1', { id => hmac_sha256_hex(3, $secret), pin => '*' }, '... also beside a new mask');
-	last_is('far', { id => 1 }, '... and for a table that was not sent');
+	last_is('far', { id => hmac_sha256_hex(1, $secret) }, '... and for a table that was not sent');
 	system_or_bail('pg_restore', '-d', $node->connstr('direct'), "$dump.late");
 	in_both("INSERT INTO apart_$_ VALUES (1, 'private')") foreach qw(early late);
-	last_is("apart_$_", { id => 1 }, "... and for a table that is loaded apart, $_") foreach qw(early late);
+	last_is('apart_early', { id => 1 }, '... and for a table that is loaded apart');
+	last_is('apart_late', { id => hmac_sha256_hex(1, $secret) }, '... also after resume');
 };
 
 subtest 'a table is loaded after a restore, into a publication FOR ALL TABLES' => sub {
@@ -470,7 +472,7 @@ subtest 'a table is loaded after a restore, into a publication FOR ALL TABLES' =
 		options => { envelope => 'plain', column_rules => [ { pattern => '.*\.note', mask => 'omit' } ] });
 	in_both(q(ALTER TABLE late RENAME note TO remark; CALL kafka.pause(%p); INSERT INTO late VALUES (1, 'private')));
 	system_or_bail('pg_dump', '-Fc', '-f', "$dump$_", $_, 'late', $node->connstr('everything')) foreach qw(-T -t);
-	in_both('CALL kafka.drop_pipeline(%p)');
+	in_both('CALL kafka.drop_pipeline(%p, force => true)');
 	query($node, $_) foreach 'DROP DATABASE everything (FORCE)', 'CREATE DATABASE everything';
 	system_or_bail('pg_restore', '-d', $node->connstr('everything'), "$dump-T");
 	in_both('CALL kafka.resume(%p)');

@@ -34,14 +34,16 @@ sub sent_as
 		AND "column" = '${\ ($column // 'email')}'), database => $database);
 }
 
-# The commands run one after the other. One of them warns of the column email of this table, which is omitted.
-sub one_warns
+# After the commands the table's column email is omitted, and the table has a warning.
+sub stays_hidden
 {
 	my ($name, $database, $table, @commands) = @_;
-	my @warned = map { hidden_by($_, $database) } @commands;
 
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	is_deeply([ scalar(grep { /public\.$table/ } @warned), sent_as($database, $table) ], [ 1, 'omit' ], $name);
+	query($node, $_, database => $database) foreach @commands;
+	like(sent_as($database, $table) . ' ' . query($node, qq(SELECT kind FROM kafka.warnings
+		WHERE "table" = '$table'::regclass AND kind ~ 'hidden'), database => $database),
+		qr/^omit (hidden_name|kept_hidden)$/, $name);
 	return;
 }
 
@@ -66,23 +68,23 @@ sub call
 	return "SELECT kafka.$function(" . join(', ', map { "'$_'" } 'topics_own', @arguments) . ')';
 }
 
-one_warns(
+stays_hidden(
 	'two tables swap their names', 'own', 'swapped',
 	"CREATE TABLE swapped_new $columns",
 	'ALTER TABLE swapped RENAME TO swapped_old; ALTER TABLE swapped_new RENAME TO swapped',
 	call('remove_table', 'swapped_old'), call('add_table', 'swapped'));
 is(hidden_by('ALTER TABLE swapped ADD note text', 'own'), '', 'the warning is not repeated');
 
-one_warns(
+stays_hidden(
 	'a table is removed, dropped and created again', 'own', 'again',
 	call('remove_table', 'again'), 'DROP TABLE again',
 	q(CALL kafka.pause('topics_own')), q(CALL kafka.resume('topics_own')),
 	"CREATE TABLE again $columns", call('add_table', 'again'));
 
-one_warns('another table joins', 'own', 'other', "CREATE TABLE other $columns", call('add_table', 'other'));
-one_warns('a table returns', 'own', 'given', call('remove_table', 'given'), call('add_table', 'given'));
+stays_hidden('another table joins', 'own', 'other', "CREATE TABLE other $columns", call('add_table', 'other'));
+stays_hidden('a table returns', 'own', 'given', call('remove_table', 'given'), call('add_table', 'given'));
 
-one_warns(
+stays_hidden(
 	'a removed table comes back without the partition that masked it', 'own', 'parted',
 	"CREATE TABLE parted $columns PARTITION BY RANGE (id); CREATE TABLE part PARTITION OF parted DEFAULT",
 	call('add_table', 'part', $omit), call('remove_table', 'part'),
@@ -119,38 +121,38 @@ create_pipeline(
 	publication => 'everything',
 	options     => { tables => { map { $_ => { mask => { email => 'omit' } } } @tables } });
 
-one_warns(
+stays_hidden(
 	'all tables: two swap their names', 'everything', 'swapped',
 	"CREATE TABLE swapped_new $columns",
 	'ALTER TABLE swapped RENAME TO swapped_old',
 	'ALTER TABLE swapped_new RENAME TO swapped');
-one_warns(
+stays_hidden(
 	'... one is created again, and a temporary one does not count', 'everything', 'again',
 	'DROP TABLE again',
 	"CREATE TEMPORARY TABLE again $columns; DROP TABLE again",
 	"CREATE TABLE again $columns");
-one_warns(
+stays_hidden(
 	'... or created by a query', 'everything', 'copied',
 	'ALTER TABLE copied RENAME TO copied_old',
 	'CREATE TABLE copied AS TABLE copied_old');
-one_warns(
+stays_hidden(
 	'... or comes from another schema', 'everything', 'moved',
 	"DROP TABLE moved; CREATE SCHEMA staging; CREATE TABLE staging.moved $columns",
 	'ALTER TABLE staging.moved SET SCHEMA public');
-one_warns(
+stays_hidden(
 	'... or gets the column later', 'everything', 'late',
 	'DROP TABLE late; CREATE TABLE late (id int PRIMARY KEY)',
 	'ALTER TABLE late ADD email text');
-one_warns(
+stays_hidden(
 	'... or renames a column to it', 'everything', 'renamed',
 	'DROP TABLE renamed; CREATE TABLE renamed (id int PRIMARY KEY, mail text)',
 	'ALTER TABLE renamed RENAME mail TO email');
-one_warns(
+stays_hidden(
 	'... or is filled by a function that runs DDL', 'everything', 'computed',
 	q(CREATE FUNCTION g() RETURNS text LANGUAGE plpgsql AS 'BEGIN CREATE TEMP TABLE w (); RETURN 1; END'),
 	'DROP TABLE computed',
 	'CREATE TABLE computed AS SELECT 1 id, g() email');
-one_warns(
+stays_hidden(
 	'... or gets its name under an event trigger that runs commands', 'everything', 'audited', <<"SQL",
 CREATE PROCEDURE audit() LANGUAGE sql AS 'SELECT 1';
 CREATE FUNCTION f() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN CALL audit(); END';
@@ -159,7 +161,7 @@ DROP TABLE audited;
 CREATE TABLE unnamed $columns;
 SQL
 	'ALTER TABLE unnamed RENAME TO audited');
-one_warns(
+stays_hidden(
 	'... where the new name of a masked column is remembered too', 'everything', 'followed',
 	'CREATE TABLE followed (id int PRIMARY KEY, mail text)',
 	q(SELECT kafka.set_table('topics_all', 'followed', '{"mask": {"mail": "omit"}}')),
@@ -182,7 +184,7 @@ CALL kafka.drop_pipeline('topics_all', force => true);
 SQL
 	create_pipeline($node, 'topics_schema', database => 'everything', publication => 'by_schema',
 		options => { tables => { leaf => { mask => { email => 'omit' } } } });
-	one_warns(
+	stays_hidden(
 		'a partition is published because its parent, itself a partition, gets another schema', 'everything', 'leaf',
 		"DROP TABLE leaf; CREATE TABLE root $columns PARTITION BY RANGE (id)",
 		'CREATE TABLE middle PARTITION OF root DEFAULT PARTITION BY RANGE (id)',

@@ -9,6 +9,9 @@ use TransactionalKafka;
 my $node = new_node('main', 'client_min_messages = warning');
 plan skip_all => 'column lists and row filters need PostgreSQL 15' if $node->pg_version < 15;
 
+# The tables share their names of columns. With this rule only a table's own options hide one.
+use_options(column_rules => [ { pattern => '.*', mask => 'none' } ]);
+
 my $no_pin = '{"columns": {"except": ["pin"]}}';
 my $rows   = q(VALUES (1, 'a', 'secret'), (2, 'b', 'secret'));
 
@@ -264,7 +267,7 @@ SQL
 	is(values_of('named', 'selecting_named'), '1 2', 'the hint works, and hides them');
 	like(messages_of(sprintf($swap, 'ALTER TABLE copy RENAME code TO pin2')), qr/add_table.*"except": \["code"\]/,
 		'a hint keeps a hidden name that only the successor lacks');
-	like(messages_of(<<'SQL'), qr/add_table.*\{"mask": \{"title": "omit"\}\}/, '... and has masks that came later');
+	like(messages_of(<<'SQL'), qr/add_table.*\{"mask": \{.*"title": "omit"\}\}/, '... and has masks that came later');
 SELECT kafka.add_table('selecting_named', 'named');
 ALTER TABLE named RENAME TO renamed;
 SELECT kafka.set_table('selecting_named', 'renamed', '{"mask": {"title": "omit"}}');

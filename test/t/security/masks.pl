@@ -201,15 +201,15 @@ is_deeply(value((consume_until('masks_all.public.words', 1))[0]), { id => 1 },
 	'a renaming waits for new masks, and takes them along also if its snapshot is older');
 
 query($node, <<'SQL');
-CREATE TABLE above (id int, word text);
-CREATE TABLE middle (id int, word text);
+CREATE TABLE above (id int, remark text);
+CREATE TABLE middle (id int, remark text);
 CREATE TABLE below () INHERITS (middle);
-SELECT kafka.set_table('masks_all', 'above', '{"mask": {"word": "omit"}}');
+SELECT kafka.set_table('masks_all', 'above', '{"mask": {"remark": "omit"}}');
 INSERT INTO below VALUES (1, 'open');
 ALTER TABLE middle INHERIT above;
 INSERT INTO below VALUES (2, 'Geheim');
 SQL
-is_deeply([ map { value($_) } consume_until('masks_all.public.below', 2) ], [ { id => 1, word => 'open' }, { id => 2 } ],
+is_deeply([ map { value($_) } consume_until('masks_all.public.below', 2) ], [ { id => 1, remark => 'open' }, { id => 2 } ],
 	'a table that inherits the masked one through another gets its masks');
 query($node, <<'SQL');
 CREATE TABLE parents (id int PRIMARY KEY, word text);
@@ -285,6 +285,7 @@ nothing_in_clear('after all changes');
 #
 # A mask is taken off, while the pipeline is paused: what had committed before is still masked. A new one holds at once
 #
+query($node, q(SELECT kafka.alter_pipeline('masks_own', '{"auto_repair": "off"}')));    # it would send the old values
 query($node, q(CALL kafka.pause('masks_own')));
 query($node, q(INSERT INTO accounts VALUES (12, 'Geheim12', '1MB', 'open')));
 query($node, q(INSERT INTO customers VALUES (12, 'Geheim12')));

@@ -107,6 +107,7 @@ query($node, <<'SQL');
 SELECT kafka.add_table('swap_own', 'first', '{"topic": "swap_own.first", "mask": {"email": "omit"}}');
 SELECT kafka.add_table('swap_own', 'second', '{"topic": "swap_own.second"}');
 SELECT kafka.add_table('swap_own', 'routine', '{"ignore_warnings": ["table_gone"]}');
+SELECT kafka.unmask('swap_own', NULL, '{email}');
 SELECT kafka.add_table('swap_own', 'lost', '{"mask": {"email": "omit"}}');
 SQL
 settle($node, 'swap_own');
