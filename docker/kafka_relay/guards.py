@@ -221,6 +221,10 @@ def object_to_lost_rules(before: State, after: State) -> Iterator[Objection]:
     added = [rule for rule in list_column_rules(after.options) if rule not in rules]
     remaining = {word for pattern in list_hiding_patterns(after.options)
                  for word in [pattern, *expand_groups(pattern.rstrip("\n"))]}
+
+    # If a rule in use only gets the mask "none", the objections to its columns tell of that.
+    used = {column.pattern for table in before.tables.values() for column in table.columns.values()} - {".*"}
+    remaining |= {pattern for pattern, _ in added if pattern in used}
     for pattern in list_hiding_patterns(before.options):
         if not is_covered(pattern, remaining):
             yield Objection("column_rule_lost", (), [rule for rule in rules if is_among(pattern, rule[:1])], added,

@@ -22,7 +22,7 @@
 #include "server/options/dated_options.h"
 #include "server/options/option_values.h"
 #include "server/pg_compat.h"
-#include "server/table/column_masks.h"
+#include "server/table/mask_values.h"
 #include "server/table/name_memory.h"
 #include "server/table/types.h"
 

@@ -85,7 +85,7 @@ work_off_journal(bool preparing)
 	tk_judge_lost_keys();
 	tk_store_clear_copies();
 	tk_catch_up_with_others();
-	tk_meet_concurrent_names();
+	tk_meet_concurrent_names(tk_review_tables);
 	tk_date_late_masks();
 	tk_review_departed_tables();
 	if (tk_list_notes(TK_NOTE_SENT_COLUMNS) != NIL)

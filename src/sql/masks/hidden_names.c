@@ -40,7 +40,6 @@
 #include "sql/masks/hidden_names.h"
 #include "sql/masks/masked_relatives.h"
 #include "sql/masks/sent_columns.h"
-#include "sql/warnings/review.h"
 
 #define HIDDEN_NAME TK_WARNING_BIT(TK_WARNING_HIDDEN_NAME)
 
@@ -456,7 +455,7 @@ tk_remember_updated_names(void)
 
 /* The candidates are this transaction's tables, and those with a name that it has hidden. */
 void
-tk_meet_concurrent_names(void)
+tk_meet_concurrent_names(void (*review) (const TkDefinition *, const List *))
 {
 	List	   *notes = tk_take_notes(TK_NOTE_HIDDEN_NAMES);
 	List	   *followed = NIL;
@@ -486,7 +485,7 @@ tk_meet_concurrent_names(void)
 		foreach(lc, judge_tables(d, tk_make_oid_set(relids)))
 		{
 			if (warn_of_names(d, lfirst(lc)))
-				tk_review_tables(d, list_make1_oid(((const JudgedTable *) lfirst(lc))->relid));
+				review(d, list_make1_oid(((const JudgedTable *) lfirst(lc))->relid));
 		}
 	}
 	tk_end_section(&saved);

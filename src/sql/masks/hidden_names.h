@@ -35,7 +35,10 @@ extern void tk_reveal_names(const TkDefinition *d, Oid relid, const List *column
 extern void tk_remember_restored_names(const Node *stmt);
 extern void tk_remember_updated_names(void);
 
-/* Before the commit: warns of the columns that a name of a concurrent transaction hides.  Needs no SPI. */
-extern void tk_meet_concurrent_names(void);
+/*
+ * Before the commit: warns of the columns that a name of a concurrent transaction hides, and has their tables reviewed.
+ * Needs no SPI.
+ */
+extern void tk_meet_concurrent_names(void (*review) (const TkDefinition *, const List *));
 
 #endif							/* TK_HIDDEN_NAMES_H */

@@ -6,7 +6,8 @@
  *
  * Kafka changes no record.  So the rows are sent again, which replaces the clear values in consumers' copies, and lets
  * compaction remove the old records.  The warning late_mask stays until the topic has no record from before the mask
- * (worker/old_records.c).  A masked key is a new key, whose records replace nothing.  Only kafka.rebuild() helps then.
+ * (worker/old_records.c).  After a mask on the key or on partition_by no record replaces an old one.  Only
+ * kafka.rebuild() helps then.
  */
 #include "postgres.h"
 
@@ -72,7 +73,7 @@ tk_follow_late_masks(const TkSentTable *table, const char *topic, const List *co
 		const char *name = ((const TkColumnMask *) lfirst(lc))->name;
 
 		appendStringInfo(names, "%s\"%s\"", names->len > 0 ? ", " : "", name);
-		has_new_key |= tk_has_column(key, name);
+		has_new_key |= tk_has_column(key, name) || tk_has_column(table->entry->partition_by, name);
 	}
 	warning.reason = psprintf("topic \"%s\" has records of table %s from before the mask of %s%s", topic,
 							  tk_qualified_name(table->relid), names->data,

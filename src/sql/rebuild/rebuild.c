@@ -50,9 +50,6 @@ PG_FUNCTION_INFO_V1(tk_rebuild);
 /* A whole snapshot settles these warnings, so one that is left says that the snapshot was not whole. */
 #define KINDS_OF_UNSENT_ROWS (TK_WARNING_BIT(TK_WARNING_ROWS_MISSING) | TK_WARNING_BIT(TK_WARNING_VALUE_MISSING))
 
-/* These warnings tell of records that the topic still has. */
-#define KINDS_OF_OLD_RECORDS 0
-
 /* An automatic repair that waits for its turn asks more often than this. */
 #define YIELD_MS 50
 
@@ -275,7 +272,7 @@ settle_old_records(void *unused)
 		"DELETE FROM kafka.verification WHERE pipeline_id = $1 AND topic = $2", 2, {INT4OID, TEXTOID}, NULL
 	};
 	Datum		values[] = {Int32GetDatum(rebuild.d->pipeline_id), CStringGetTextDatum(rebuild.topic.name)};
-	uint64		kinds = tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE) | KINDS_OF_OLD_RECORDS;
+	uint64		kinds = tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE) | TK_WARNING_BIT(TK_WARNING_LATE_MASK);
 	List	   *kept = NIL;
 	ListCell   *lc;
 

@@ -56,7 +56,7 @@ $container->log_shows(qr/agree with the file/, 'the first start applies the file
 is_deeply([ list_needed(plan_with($slip)) ], [ $without_volume[0] ], 'a code is the same with and without a volume');
 
 # The rule revealed 200 columns, and a migration adds one before the file is applied.
-$file =~ s/^ +column_rules.*\n//m;
+$file =~ s/^ +column_rules.*mask: \Komit/none/m;
 my $plan = plan_with($file);
 is_deeply([ map { scalar @{ $_->{changes} } } @{ $plan->{needed_codes} } ], [200], 'one code is for 200 columns');
 my ($line) = $plan->{errors}[0]{hint} =~ /write "(allow: .*)" into the file/;

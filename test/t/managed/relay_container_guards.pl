@@ -103,11 +103,7 @@ foreach my $case (
 	[ 'secrets', 'secrets|itemz', exclude_slip => qr/source: "itemz" .* nearly matches table public.items/ ],
 	[ '${URL}', address_of($source, 'staging'), url => qr/"url" leads to a database that this relay has not followed/ ],
 	[ '${KEY}', '${KEY}_2',   mask_key => qr/"mask_key" would change/ ],
-	[
-		'hash', 'none',
-		column           => qr/"phone" of table public.orders would be sent in clear instead of hashed/,
-		column_rule_lost => qr/no longer hides later columns that match ".*phone"/
-	],
+	[ 'hash',   'none',       column   => qr/"phone" of table public.orders would be sent in clear instead of hashed/ ],
 	[ '.*[.]phone', 'public[.]orders[.]phone', column_rule_lost => qr/no longer hides later columns that match/ ],
 	[ 'card: omit', 'card: omit, id: hash', key_column => qr/"id" of the key of table public.orders would be hashed/ ],
 	[ $option, 'topic_prefix: other', topic    => qr/would go to other.public.orders instead of guarded/ ],
@@ -185,8 +181,7 @@ like(apply($allow . $ruled), qr/^0: /, 'a code in the file allows its own change
 $refusal = apply($file);
 objects($refusal, column_rule_lost => qr/no longer hides later columns that match ".*iban"/);
 $container->write_file(edit('hash', 'none'));
-objects($container->allow($refusal), column => qr/"phone" of table public.orders would be sent in clear/,
-	column_rule_lost => qr/phone/, column_rule_lost => qr/iban/);
+objects($container->allow($refusal), column => qr/"phone" of table public.orders would be sent in clear/);
 $container->write_file($file);
 like($container->allow($refusal), qr/^0: /, 'the code of --allow allows its own change');
 

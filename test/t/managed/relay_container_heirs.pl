@@ -132,9 +132,10 @@ query($source, 'INSERT INTO orders VALUES (3)');
 catch_up($relay);
 is(list_orders(), '1 2 3', "the heir sends the slot's changes with the lost mask, and none of the clone");
 
-# The notes of version 1.7 have neither patterns nor an address, so each difference needs a code.
+# The notes of version 1.7 have no patterns, hidden names or address, so each difference needs a code.
 lose_container();
-query($source, q(UPDATE kafka_relay_heirs.message SET body = body #- '{note, rules}' #- '{note, address}'));
+query($source, q(UPDATE kafka_relay_heirs.message SET body = body #- '{note, rules}' #- '{note, address}';
+	DELETE FROM kafka_relay_heirs.message WHERE body #>> '{note, of}' = 'hidden_name'));
 $file = edit(
 	"  exclude: public[.]secrets\n" => '',
 	"  mask_key: \${KEY}\n"         => '',

@@ -286,9 +286,10 @@ catch_up($second->{node});
 $file .= "    tables:\n      t:\n        mask: {ssn: omit}\n";
 $file =~ s/public\\\.unwanted\K/|by_sql/;
 $second->write_file($file);
-my ($option, $topic) = $second->run_script(['apply']) =~ /table public.t the option "(topic: (.*?))"/;
-$second->write_file("$file        $option\n");
-$second->allow($second->run_script(['apply']));
+my ($rebuild) = $second->run_script(['apply']) =~ /kafka-relay (rebuild \S+ public.t)$/m;
+$second->run_script([ split(' ', $rebuild), '--yes' ]);
+my $topic = query($second->{node}, qq(SELECT topic FROM kafka.pipeline_tables WHERE "table" = 't'::regclass
+	AND pipeline = '${\ (split ' ', $rebuild)[1]}'));
 is_deeply([ map { value($_)->{after} } consume_until($topic, 1) ], [ { id => 1 } ],
 	'the hint of a late mask gives a topic with all rows, and without the values');
 

@@ -102,7 +102,8 @@ goes_on('a successor takes the changes that need no permission');
 is_deeply(find_row('orders', $waiting), { id => $waiting }, 'the changes in the slot get the stricter masks');
 like($container->read_log, qr/keeps the values of table public.orders that it already has: "email" hashed, "phone" in/,
 	'a successor warns of a late mask');
-is(query($relay, 'SELECT kind, reason FROM kafka.warnings'), '', 'these changes give no table a warning');
+wait_until { query($relay, 'SELECT "table", kind FROM kafka.warnings') eq 'orders|late_mask' } 'the repair';
+is(query($relay, q(SELECT kafka.dismiss_warnings('reborn'))), 1, 'these changes leave only the warning of that mask');
 
 $file =~ s/^    tables:/    rename: {total: sum}\n$&/m;
 replace_container($file);

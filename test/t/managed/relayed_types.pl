@@ -201,7 +201,8 @@ is_deeply([ grep { !/^r/ } @{ list_rows('machine') } ],
 	[ 'c {"id":1,"parts":[{"a":1}]}', 'c {"id":2,"parts":[{"a":1,"b":2}]}' ],
 	'... also those that no event trigger reports');
 
-query($relay, q(SELECT kafka.set_table('ty', 'history', '{"mask": {"was": {"truncate": 2}}}')));
+query($relay, q(SELECT kafka.set_table('ty', 'history', '{"mask": {"was": {"truncate": 2}}}');
+	SELECT kafka.wait_for_snapshots('ty'), kafka.dismiss_warnings('ty', kind => 'late_mask')));
 query($relay, q(CALL kafka.alter_relay('ty', exclude => 'public.(article|older)')));
 query($source, q(INSERT INTO history VALUES (3, '(7,s,2,3)')));
 is(list_rows('history')->[-1], 'c {"id":3}', 'a table goes on when that of its row type leaves the relay');

@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use Hints qw(follow_warning_hint);
 use KafkaRequest;
 use Swaps qw(kinds_of warnings_of);
 use Test::More;
@@ -46,5 +47,9 @@ like(query($node, q(SELECT reason, hint FROM kafka.warnings WHERE "table" = 'log
 KafkaRequest::empty_partition(broker(), 'late.public.expiring', 0);
 wait_until { kinds_of($node, 'late', 'expiring') eq '' } 'the warning to end';
 is(kinds_of($node, 'late', 'guests'), 'late_mask', 'the warning ends with the old records, and not before');
+
+follow_warning_hint($node, 'logins', 'late_mask', [qr/rebuild/]);
+is(kinds_of($node, 'late', 'logins'), '', 'a rebuild ends it at once');
+unlike(join(' ', map { $_->{key} } consume('late.public.logins')), qr/ann/, '... and has removed the clear key');
 
 done_testing();

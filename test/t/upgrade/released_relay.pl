@@ -1072,8 +1072,8 @@ SQL
 	$start->("allow: [$code]\n$file");
 	$container->log_shows(qr/keeps the values of table public.orders.*agree with the file/s, 'the code lets it go on');
 	catch_up($relay);
-	is_deeply([ map { value($_)->{after} } consume("$name.public.orders") ],
-		[ { id => 1, email => 'ann' }, { id => 2 } ], 'each row has come once, and the one in the slot with the new mask');
+	is_deeply([ map { value($_)->{after} } consume_until("$name.public.orders", 3) ],
+		[ { id => 1, email => 'ann' }, { id => 2 }, { id => 1 } ], 'both rows have the new mask, the old one by a repair');
 	is(query($relay, 'SELECT "table"::text FROM kafka.pipeline_tables ORDER BY 1'), "born\norders",
 		'the excluded table stays out');
 	$container->kill_all;

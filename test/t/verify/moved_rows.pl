@@ -114,6 +114,7 @@ sub is_moved_in_two_steps
 
 query($node, q(SELECT kafka.alter_pipeline('moved_rows', '{"auto_repair": "all"}')));
 set_table('{"mask": {"customer": "hash"}}');
+query($node, q(SELECT kafka.dismiss_warnings('moved_rows', kind => 'late_mask')));
 is_moved_in_two_steps('a new mask');
 
 KafkaRequest::add_partitions(broker(), $topic, 5) == 0 or die 'no partitions were added';

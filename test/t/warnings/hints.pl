@@ -35,7 +35,6 @@ my %elsewhere = (
 	map { ($_ => 'security/column_rules.pl') } qw(kept_hidden sent_otherwise));
 $elsewhere{hidden_name} = 'security/hidden_names.pl';
 $elsewhere{late_mask}   = 'security/late_masks.pl';
-$elsewhere{rule_lost}   = 'upgrade/released_binaries.pl';
 
 my ($pipeline, %in);    # the pipeline in work, and its database
 
@@ -394,8 +393,8 @@ my @states = map { lc } slurp_file("$top/src/server/report.h") =~ /^\s*TK_STATE_
 
 $covered{$_} = slurp_file("$top/test/t/$elsewhere{$_}") =~ /follow_\w+_hint\([^;]*'$_'/ foreach keys %elsewhere;
 is(scalar(keys %remedies), scalar(() = $kinds =~ /^\s+X\(/mg), 'all kinds are known');
-is(join(' ', grep { !$covered{$_} } sort keys %remedies), 'subscription_copying subscription_gap',
-	'each kind of warning has a case, except one of managed/relay_restored.pl and one that only older releases give');
+is(join(' ', grep { !$covered{$_} } sort keys %remedies), 'rule_lost subscription_copying subscription_gap',
+	'each kind of warning has a case, except one of managed/relay_restored.pl and two that only older releases give');
 is(join(' ', grep { !$covered{$_} } @states), 'starting running standby', 'and so has each state that needs a remedy');
 
 $node->stop;
