@@ -151,6 +151,14 @@ store_message(const TkDefinition *d, TkWarning *warning)
 	tk_warn(d, warning);
 }
 
+static bool
+is_hidden_on_purpose(const TkColumnMask *column)
+{
+	if (column->omitter != NULL)
+		return strcmp(column->omitter, "columns") == 0;
+	return column->origin >= TK_BY_COLUMNS && column->origin <= TK_BY_NAME;
+}
+
 /*
  * Reports the columns whose masks differ from the saved ones.  "table" is the table whose topic gets the rows now.
  * After ATTACH PARTITION that is the root, which has other column numbers, so columns are matched by name.
@@ -177,13 +185,14 @@ report_differences(const TkSentTable *table, const NotedTable *before, const Lis
 		if (!tk_reveals(now->mask, then->mask) || tk_find_written_topic(d, before->topic) == NULL)
 			continue;
 		append_name(names, now);
-		hidden = lappend(hidden, lfirst(lc));
+		if (is_hidden_on_purpose(now) && !table->entry->outbox)
+			hidden = lappend(hidden, lfirst(lc));
 	}
 
 	/* A migration hides a column by accident, as by a name that no rule allows yet.  Its old values were allowed. */
 	if (hidden != NIL && !before->is_migration)
 		tk_follow_late_masks(table, before->topic, hidden);
-	else if (hidden != NIL)
+	else if (names->len > 0)
 		appendStringInfo(changes, "; topic \"%s\" keeps the earlier values of %s", before->topic, names->data);
 	if (changes->len == 0 || (table->entry->ignored_warnings & TK_WARNING_BIT(warning.kind)) != 0)
 		return;

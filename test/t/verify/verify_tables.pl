@@ -15,7 +15,9 @@ my $node = new_node('main', "client_min_messages = error\n");
 my $selects = query($node, 'SHOW server_version_num') >= 150000;
 create_server($node);
 query($node, q(CREATE USER MAPPING FOR CURRENT_USER SERVER kafka OPTIONS (mask_key 'a secret that is long enough for a hash')));
-create_pipeline($node, 'vt', options => { topic_partitions => 1 });
+# The tables share their names of columns, so one must not hide those of another.
+create_pipeline($node, 'vt',
+	options => { topic_partitions => 1, column_rules => [ { pattern => '.*', mask => 'none' } ] });
 
 # Creates a table, and adds it to the pipeline.
 sub add

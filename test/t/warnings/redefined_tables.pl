@@ -24,7 +24,9 @@ SQL
 create_pipeline(
 	$node, 'redefined',
 	tables  => [ @tables, 'vacant' ],
-	options => { tables => { inserts => { operations => 'insert' }, shared => { topic => 'redefined.shared' } } });
+	options => {
+		column_rules => [ { pattern => '.*', mask => 'none' } ],    # a hidden name would reach the later tables
+		tables       => { inserts => { operations => 'insert' }, shared => { topic => 'redefined.shared' } } });
 create_pipeline($node, 'republished', publication => 'mine');
 settle($node, $_) foreach qw(redefined republished);
 
@@ -51,7 +53,7 @@ set_leaves('moved', '{"topic": "redefined.other"}', 'rows_missing', 'a new topic
 set_leaves('vacant', '{"topic": "redefined.vacant"}', '', '... unless there are none');
 set_leaves('same', '{"topic": "redefined.public.same", "key": ["id"]}', '', 'options that say the same change nothing');
 set_leaves('rekeyed', '{"key": ["id", "n"]}', 'redefined', 'a new key leaves the old ones');
-set_leaves('hashed', '{"mask": {"id": "hash"}}', 'redefined', '... so does a hash of the key');
+set_leaves('hashed', '{"mask": {"id": "hash"}}', 'late_mask redefined', '... so does a hash of the key');
 set_leaves('inserts', '{"operations": null}', 'redefined rows_missing', 'more operations lack the earlier changes');
 SKIP:
 {
@@ -61,7 +63,8 @@ SKIP:
 	all_sent($node, 'redefined');
 	query($node, q(CALL kafka.pause('redefined')));
 	set_leaves('filtered', '{"topic": "redefined.filtered"}', 'rows_missing', '... which a new topic settles');
-	set_leaves('narrowed', '{"columns": ["id"]}', 'rows_missing', 'other columns hold only for later records');
+	set_leaves('narrowed', '{"columns": ["id"]}', 'late_mask rewritten rows_missing',
+		'other columns hold only for later records');
 	my $again = 'BEGIN; ALTER PUBLICATION mine DROP TABLE %s; ALTER PUBLICATION mine ADD TABLE %s; COMMIT';
 	leaves('republished', 'same', sprintf($again, 'same', 'same'), '', 'a table that leaves and returns at once was not away');
 	leaves('republished', 'filtered', sprintf($again, 'filtered', 'filtered WHERE (id > 1)'), 'redefined',
@@ -123,7 +126,7 @@ foreach my $case (
 		'daily redefined, dated redefined, simple redefined' ],
 	[ "ALTER USER MAPPING FOR PUBLIC SERVER kafka OPTIONS (SET mask_key '" . 'k' x 32 . "')", '' ],
 	[ "ALTER USER MAPPING FOR PUBLIC SERVER kafka OPTIONS (SET mask_key '" . 'n' x 32 . "')", 'simple redefined' ],
-	[ q(SELECT kafka.set_table('reformed', 'simple', '{"mask": {"id": "hash"}}')), 'simple rows_missing' ])
+	[ q(SELECT kafka.unmask('reformed', 'simple', '{note}')), 'simple rows_missing' ])
 {
 	query($node, "SET client_min_messages = error; $case->[0]");
 	is( query($node, q(SELECT string_agg("table" || ' ' || kind, ', ' ORDER BY "table"::text) FROM kafka.warnings

@@ -94,10 +94,11 @@ follow_warning_hint($node, 'in_people', 'unmasked_copy', [ qr/set_table/, qr/dis
 is(scalar(() = masks_of('in_people') =~ /omit/g), 6, '... and that of the stored warning hides both');
 query($node, q(SELECT kafka.dismiss_warnings('said')));
 
+query($node, 'CREATE TABLE in_copy (id int PRIMARY KEY, mail text)');
 my $hash = q(SELECT kafka.set_table('said', 'in_copy', '{"mask": {"mail": "hash"}}'));
 query($node, 'CREATE USER MAPPING FOR PUBLIC SERVER kafka');
 follow_hint($node, hints_of($hash), [ [ qr/FOR PUBLIC/, \('0123456789abcdef' x 4) ] ]);
-query($node, $hash);
+query($node, qq($hash; SELECT kafka.dismiss_warnings('said')));
 is(masks_of('in_copy'), '{"mail": "hash"}', 'the secret goes into the user mapping that the pipeline uses');
 
 query($node, 'CREATE TABLE in_unique (id int NOT NULL UNIQUE); INSERT INTO in_unique VALUES (1)');
