@@ -344,7 +344,11 @@ tk_waits_for_key(const TkRelation *relation, Relation root)
 	List	   *published = NIL;
 
 	for (int i = 0; i < relation->ncolumns; i++)
-		published = lappend(published, unconstify(TkColumnMask *, tk_column_by_number(columns, relation->columns[i].number)));
+	{
+		const TkColumnMask *column = tk_column_by_number(columns, relation->columns[i].number);
+
+		published = lappend(published, unconstify(TkColumnMask *, column));
+	}
 	return present.rules != NIL || tk_spares_hidden_key(past.rules, published);
 }
 

@@ -28,8 +28,8 @@ extern void tk_refresh_masks(void);
 extern bool tk_waits_for_key(const TkRelation *relation, Relation root);
 
 /*
- * Gives the columns of a new description their masks, in the current memory context.  Returns true if the masks may have
- * changed since the time of the change.
+ * Gives the columns of a new description their masks, in the current memory context.  Returns true if the masks may
+ * have changed since the time of the change.
  */
 extern bool tk_describe_masks(TkRelation *relation, Relation root);
 

@@ -117,9 +117,11 @@ Datum
 tk_relay_inherit_names(PG_FUNCTION_ARGS)
 {
 	static TkStatement replace = {
-		"WITH lost AS (SELECT h.* FROM pg_catalog.unnest($2) r, pg_catalog.jsonb_populate_record(NULL::kafka.hidden_name, r) h), "
+		"WITH lost AS (SELECT h.* FROM pg_catalog.unnest($2) r, "
+		"pg_catalog.jsonb_populate_record(NULL::kafka.hidden_name, r) h), "
 		"own AS (DELETE FROM kafka.hidden_name WHERE pipeline = $1 AND \"column\" IN (SELECT \"column\" FROM lost)) "
-		"INSERT INTO kafka.hidden_name SELECT $1, \"column\", \"table\", mask FROM lost", 2, {NAMEOID, JSONBARRAYOID}, NULL
+		"INSERT INTO kafka.hidden_name SELECT $1, \"column\", \"table\", mask FROM lost",
+		2, {NAMEOID, JSONBARRAYOID}, NULL
 	};
 	Privileged	saved;
 	const TkDefinition *d = begin_call(fcinfo, &saved);

@@ -216,7 +216,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 					'only_rewritten', nullif(max(member) = 0, false),
 					'tried_with', CASE WHEN min(tried_with) = max(tried_with)
 						AND bool_and(failures IS NOT DISTINCT FROM 0 AND retry_at IS NULL) THEN min(tried_with) END))
-				FROM kafka.warning WHERE pipeline_id = p.pipeline_id AND NOT dismissed AND kind NOT IN ('kept_hidden', 'hidden_name')
+				FROM kafka.warning
+				WHERE pipeline_id = p.pipeline_id AND NOT dismissed AND kind NOT IN ('kept_hidden', 'hidden_name')
 				GROUP BY 1, 2) k ("table", kind, repair)
 			GROUP BY 1) w ("table", kinds, repairs) ON w."table" = copy
 $$;

@@ -34,8 +34,9 @@ COMMENT ON FUNCTION kafka.relay_release(oid) IS 'internal: stores that the sourc
 -- of the present catalog.  Outdated notes and those on types are left out.
 --
 -- The heirs (heirs.sql) can therefore find no migration in these notes.  kafka.relay_trust_copies() covers that case,
--- because it trusts no table that has changed.  The column at the former place of a hidden one is hidden too, because it
--- may be that column under another name.  A note of version 1 has no place, so its attnum stays if the name is gone.
+-- because it trusts no table that has changed.  The column at the former place of a hidden one is hidden too,
+-- because it may be that column under another name.  A note of version 1 has no place, so its attnum stays if the name
+-- is gone.
 CREATE FUNCTION kafka.relay_renumber_notes(notes jsonb) RETURNS jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 	WITH lost AS (
@@ -77,8 +78,8 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 		FROM (SELECT attname::text COLLATE "default", row_number() OVER (ORDER BY attnum), atttypid FROM pg_attribute
 				WHERE attrelid = copy AND attnum > 0 AND NOT attisdropped) o (name, place, type)
 			FULL JOIN (SELECT c ->> 'name', place, to_regtype(kafka.relay_format_type(c))::oid, (c -> 'number')::integer
-				FROM jsonb_array_elements(received -> 'columns') WITH ORDINALITY e (c, place)) n (name, place, type, number)
-			USING (name)
+				FROM jsonb_array_elements(received -> 'columns') WITH ORDINALITY e (c, place))
+				n (name, place, type, number) USING (name)
 	), displaced AS (
 		SELECT * FROM columns c WHERE old_place IS NOT NULL AND (new_place IS NULL OR EXISTS (
 			SELECT FROM columns other WHERE (other.old_place < c.old_place) <> (other.new_place < c.new_place)))

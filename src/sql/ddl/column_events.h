@@ -20,7 +20,7 @@
 extern void tk_store_column_event(const TkDefinition *d, Oid relid, const char *event, const char *column);
 extern bool tk_has_column_event(const TkDefinition *d, Oid relid, const char *event, const char *column);
 
-/* Return the columns (char *) of the table's events of this kind, or of all if "event" is NULL.  Taking deletes them. */
+/* Return the columns (char *) of the table's events of this kind (NULL: of all).  Taking deletes the events. */
 extern List *tk_list_column_events(const TkDefinition *d, Oid relid, const char *event);
 extern List *tk_take_column_events(const TkDefinition *d, Oid relid, const char *event);
 

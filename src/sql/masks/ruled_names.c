@@ -201,14 +201,14 @@ keep_hidden(const Former *former)
 		const TkColumnMask *then = (const TkColumnMask *) lfirst(lc);
 		const char *name = get_attname(former->sources.relid, then->number, true);
 		const TkColumnMask *now = tk_column_by_name(present, name != NULL ? name : "");
+		bool		is_left_to_name = now->origin == TK_BY_NAME && then->origin != TK_BY_NAME;
 
 		/* The option columns follows its columns by itself. */
 		if (then->origin == TK_BY_NAME && now->number != 0 && tk_is_left_out(d, relid, now->name))
 			continue;
 
 		/* A rule's mask is kept even if the name hides the column too, because a kept mask comes before later rules. */
-		if (now->number != 0 &&
-			must_keep_mask(former, first, then, now->origin == TK_BY_NAME && then->origin != TK_BY_NAME ? NULL : now->mask))
+		if (now->number != 0 && must_keep_mask(former, first, then, is_left_to_name ? NULL : now->mask))
 		{
 			TkColumnMask *column = tk_make_column_mask(now->number, then->mask);
 

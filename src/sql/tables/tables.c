@@ -1057,7 +1057,8 @@ begin_call(FunctionCallInfo fcinfo, const char *function)
 		if (PG_ARGISNULL(i) && !(unmasks && i == 1))
 			ereport(ERROR,
 					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-					 errmsg("%s must not be null", unmasks ? "columns" : PG_NARGS() > 2 ? "table and options" : "table")));
+					 errmsg("%s must not be null",
+							unmasks ? "columns" : PG_NARGS() > 2 ? "table and options" : "table")));
 	return tk_owned_definition(name);
 }
 

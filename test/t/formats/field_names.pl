@@ -158,9 +158,7 @@ is(query($node, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'key_changed'
 
 if ($node->pg_version >= 15)
 {
-	query($node, qq(SELECT kafka.alter_pipeline('names_$_', '{"auto_repair": "off"}'),
-		kafka.set_table('names_$_', 'people', '{"columns": {"except": ["城市"]}}'), kafka.dismiss_warnings('names_$_')))
-	  foreach @formats;
+	query($node, qq(SELECT kafka.set_table('names_$_', 'people', '{"columns": {"except": ["城市"]}}'))) foreach @formats;
 	settle($node, "names_$_") foreach @formats;
 	query($node, 'INSERT INTO people VALUES (6)');
 	push @people, { %{ $people[-1] }, id => 6 };
