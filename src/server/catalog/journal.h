@@ -50,7 +50,7 @@ typedef enum TkNoteKind
 	TK_NOTE_RELABELLED,			/* a label is renamed; relid is the enum */
 	TK_NOTE_CLEAR_COPY,			/* a table gets a copy of a masked column */
 	TK_NOTE_HIDDEN_NAMES,		/* the pipeline "other" hides more names; payload: List of char * */
-	TK_NOTE_LATE_MASK,			/* a table gets the warning late_mask there */
+	TK_NOTE_LATE_MASK,			/* a table that has records gets a mask there */
 	TK_NOTE_FIRST_MASKS,		/* its names change under the rules of the pipeline "other" */
 	TK_NOTE_SENT_COLUMNS,		/* its columns may come to be sent otherwise there */
 	TK_NOTE_WARNING,			/* a table has got a warning, of which the client has not heard */

@@ -31,7 +31,6 @@
 #include "sql/ddl/databases.h"
 #include "sql/ddl/ddl_notes.h"
 #include "sql/masks/hidden_names.h"
-#include "sql/masks/late_masks.h"
 #include "sql/masks/masked_copies.h"
 #include "sql/masks/sent_columns.h"
 #include "sql/produce/producers.h"
@@ -86,10 +85,10 @@ work_off_journal(bool preparing)
 	tk_store_clear_copies();
 	tk_catch_up_with_others();
 	tk_meet_concurrent_names(tk_review_tables);
-	tk_date_late_masks();
 	tk_review_departed_tables();
 	if (tk_list_notes(TK_NOTE_SENT_COLUMNS) != NIL)
 		report_sent_columns();
+	tk_settle_late_masks();
 	tk_judge_predecessors();
 	tk_announce_repairs(tk_send_warning_messages());
 	tk_check_productions();

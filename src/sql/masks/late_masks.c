@@ -13,7 +13,6 @@
 
 #include "utils/timestamp.h"
 
-#include "server/catalog/journal.h"
 #include "server/catalog/snapshot_request.h"
 #include "server/catalog/warning_messages.h"
 #include "server/catalog/warnings.h"
@@ -60,6 +59,7 @@ tk_follow_late_masks(const TkSentTable *table, const char *topic, const List *co
 {
 	const TkDefinition *d = table->d;
 	TkWarning	warning = {.kind = TK_WARNING_LATE_MASK,.table = table->relid,.topic = topic};
+	TkCell		latest = TK_CELL("latest", TimestampTzGetDatum(GetCurrentTimestamp()));
 	List	   *key = tk_parse_table_options(table->entry->options, d->name)->keys;
 	bool		is_left = strcmp(topic, tk_topic_of_table(d, table->relid, table->entry)) != 0;
 	bool		has_new_key = false;
@@ -79,25 +79,11 @@ tk_follow_late_masks(const TkSentTable *table, const char *topic, const List *co
 							  tk_qualified_name(table->relid), names->data,
 							  has_new_key ? ", whose keys no later record replaces" : "");
 	tk_warn(d, &warning);
-	tk_note(TK_NOTE_LATE_MASK, table->relid, (Oid) d->pipeline_id, NULL);
+
+	/* The mask holds from the commit, and not from the transaction's start. */
+	foreach(lc, tk_find_warnings(d->pipeline_id, table->relid, TK_WARNING_LATE_MASK))
+		(void) tk_update_row(lfirst(lc), TK_CELLS(latest));
 	tk_note_table_change();
 	if (!is_left && !has_new_key && key != NIL)
 		send_rows_again(table);
-}
-
-void
-tk_date_late_masks(void)
-{
-	TkCell		latest = TK_CELL("latest", TimestampTzGetDatum(GetCurrentTimestamp()));
-	ListCell   *each;
-	ListCell   *lc;
-
-	foreach(each, tk_take_notes(TK_NOTE_LATE_MASK))
-	{
-		const TkNote *note = (const TkNote *) lfirst(each);
-
-		foreach(lc, OidIsValid(tk_catalog_oid()) ?
-				tk_find_warnings((int32) note->other, note->relid, TK_WARNING_LATE_MASK) : NIL)
-			(void) tk_update_row(lfirst(lc), TK_CELLS(latest));
-	}
 }

@@ -10,12 +10,9 @@
 #include "sql/tables/sent.h"
 
 /*
- * A call has hidden these columns (TkColumnMask), of which the topic has earlier values.  Warns, and has the rows sent
- * again.  Needs SPI, in a privileged section.
+ * Before the commit of a transaction that hides these columns (TkColumnMask), of which the topic has earlier values.
+ * Warns, and has the rows sent again.  Needs SPI, in a privileged section.
  */
 extern void tk_follow_late_masks(const TkSentTable *table, const char *topic, const List *columns);
-
-/* Before the commit: gives the transaction's warnings late_mask the time from which the masks hold. */
-extern void tk_date_late_masks(void);
 
 #endif							/* TK_LATE_MASKS_H */

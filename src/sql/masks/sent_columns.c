@@ -159,10 +159,32 @@ is_hidden_on_purpose(const TkColumnMask *column)
 	return column->origin >= TK_BY_COLUMNS && column->origin <= TK_BY_NAME;
 }
 
-/*
- * Reports the columns whose masks differ from the saved ones.  "table" is the table whose topic gets the rows now.
- * After ATTACH PARTITION that is the root, which has other column numbers, so columns are matched by name.
- */
+/* After ATTACH PARTITION the column is one of the root, which has other numbers.  So columns are matched by name. */
+static const TkColumnMask *
+find_saved(const NotedTable *before, const TkColumnMask *now)
+{
+	return tk_column_by_number(before->columns, get_attnum(before->relid, now->name));
+}
+
+/* Returns the columns that are hidden on purpose, and of which the topic may have more than they show now. */
+static List *
+find_late_masks(const TkSentTable *table, const NotedTable *before, const List *columns)
+{
+	List	   *hidden = NIL;
+	const ListCell *lc;
+
+	foreach(lc, columns)
+	{
+		const TkColumnMask *now = (const TkColumnMask *) lfirst(lc);
+		const TkColumnMask *then = find_saved(before, now);
+
+		if (then->number != 0 && tk_reveals(now->mask, then->mask) && is_hidden_on_purpose(now))
+			hidden = lappend(hidden, lfirst(lc));
+	}
+	return hidden != NIL && !table->entry->outbox && tk_find_written_topic(table->d, before->topic) ? hidden : NIL;
+}
+
+/* Reports the columns whose masks differ from the saved ones.  "table" is the table whose topic gets the rows now. */
 static void
 report_differences(const TkSentTable *table, const NotedTable *before, const List *columns)
 {
@@ -170,28 +192,24 @@ report_differences(const TkSentTable *table, const NotedTable *before, const Lis
 	TkWarning	warning = {.kind = TK_WARNING_SENT_OTHERWISE,.table = table->relid};
 	StringInfo	changes = makeStringInfo();
 	StringInfo	names = makeStringInfo();
-	List	   *hidden = NIL;
 	const ListCell *lc;
 
 	foreach(lc, columns)
 	{
 		const TkColumnMask *now = (const TkColumnMask *) lfirst(lc);
-		const TkColumnMask *then = tk_column_by_number(before->columns, get_attnum(before->relid, now->name));
+		const TkColumnMask *then = find_saved(before, now);
 
 		if (then->number == 0 || tk_masks_alike(then->mask, now->mask))
 			continue;
 		append_name(changes, now);
 		appendStringInfo(changes, " %s instead of %s", describe_mask(now->mask), describe_mask(then->mask));
-		if (!tk_reveals(now->mask, then->mask) || tk_find_written_topic(d, before->topic) == NULL)
-			continue;
-		append_name(names, now);
-		if (is_hidden_on_purpose(now) && !table->entry->outbox)
-			hidden = lappend(hidden, lfirst(lc));
+		if (tk_reveals(now->mask, then->mask) && tk_find_written_topic(d, before->topic) != NULL)
+			append_name(names, now);
 	}
 
 	/* A migration hides a column by accident, as by a name that no rule allows yet.  Its old values were allowed. */
-	if (hidden != NIL && !before->is_migration)
-		tk_follow_late_masks(table, before->topic, hidden);
+	if (!before->is_migration && find_late_masks(table, before, columns) != NIL)
+		tk_note(TK_NOTE_LATE_MASK, before->relid, (Oid) d->pipeline_id, unconstify(NotedTable *, before));
 	else if (names->len > 0)
 		appendStringInfo(changes, "; topic \"%s\" keeps the earlier values of %s", before->topic, names->data);
 	if (changes->len == 0 || (table->entry->ignored_warnings & TK_WARNING_BIT(warning.kind)) != 0)
@@ -206,25 +224,34 @@ report_differences(const TkSentTable *table, const NotedTable *before, const Lis
 				 errhint("%s", warning.hint)));
 }
 
+static void
+follow_late_masks(const TkSentTable *table, const NotedTable *before, const List *columns)
+{
+	const List *hidden = find_late_masks(table, before, columns);
+
+	if (hidden != NIL)
+		tk_follow_late_masks(table, before->topic, hidden);
+}
+
+typedef void (*ColumnComparison) (const TkSentTable *table, const NotedTable *before, const List *columns);
+
 /* Compares one table with its saved state.  Attaching an empty partition reveals nothing, and so isn't reported. */
 static void
-compare_table(const TkDefinition *d, const NotedTable *before)
+compare_table(const TkDefinition *d, const NotedTable *before, ColumnComparison compare)
 {
 	Oid			root = tk_find_sending(d, before->relid).root;
 	const TkSentTable *table;
-	const List *columns;
 
 	if (!OidIsValid(root) || (root != before->relid && !tk_may_have_rows_below(before->relid)))
 		return;
 	table = tk_load_sent_table(d, root);
-	columns = tk_decide_sent_columns(d, root, table->entry);
-	report_differences(table, before, columns);
+	compare(table, before, tk_decide_sent_columns(d, root, table->entry));
 }
 
-void
-tk_compare_sent_columns(void)
+static void
+compare_noted_tables(TkNoteKind kind, ColumnComparison compare)
 {
-	List	   *notes = tk_take_notes(TK_NOTE_SENT_COLUMNS);
+	List	   *notes = tk_take_notes(kind);
 	ListCell   *each;
 	ListCell   *lc;
 
@@ -240,8 +267,20 @@ tk_compare_sent_columns(void)
 			if (note->other != (Oid) ((const TkDefinition *) lfirst(each))->pipeline_id)
 				continue;
 			tk_begin_section(&saved);
-			compare_table(lfirst(each), note->payload);
+			compare_table(lfirst(each), note->payload, compare);
 			tk_end_section(&saved);
 		}
 	}
+}
+
+void
+tk_compare_sent_columns(void)
+{
+	compare_noted_tables(TK_NOTE_SENT_COLUMNS, report_differences);
+}
+
+void
+tk_settle_late_masks(void)
+{
+	compare_noted_tables(TK_NOTE_LATE_MASK, follow_late_masks);
 }

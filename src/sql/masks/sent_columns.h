@@ -20,4 +20,7 @@ extern void tk_note_sent_columns(const TkDefinition *d, const List *relids, bool
 /* Reports what differs from the saved state.  A call does that at its end, and a migration at its commit. */
 extern void tk_compare_sent_columns(void);
 
+/* Before the commit: acts on the late masks that the transaction hasn't taken off again (late_masks.h). */
+extern void tk_settle_late_masks(void);
+
 #endif							/* TK_SENT_COLUMNS_H */

@@ -246,10 +246,10 @@ is(verify($node, 'pby', 'customers'), 'equal: 21 matching', '... with which the 
 #
 query($node, <<'SQL');
 SELECT kafka.alter_pipeline('pby', '{"set_replica_identity": true}');
-CREATE TABLE loose (id int NOT NULL UNIQUE, a int NOT NULL, UNIQUE (id, a));
-SELECT kafka.add_table('pby', 'loose', '{"partition_by": ["a"], "topic": "pby.types"}');
+CREATE TABLE loose (id int NOT NULL UNIQUE, b int NOT NULL, UNIQUE (id, b));
+SELECT kafka.add_table('pby', 'loose', '{"partition_by": ["b"], "topic": "pby.types"}');
 SQL
 is(query($node, q(SELECT indexrelid::regclass FROM pg_index WHERE indrelid = 'loose'::regclass AND indisreplident)),
-	'loose_id_a_key', 'set_replica_identity passes over an index without the column');
+	'loose_id_b_key', 'set_replica_identity passes over an index without the column');
 
 done_testing();

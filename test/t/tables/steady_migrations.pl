@@ -64,7 +64,10 @@ create_pipeline(
 		include          => 'public[.].*',
 		follow           => 'name',
 		topic_partitions => 1,
-		tables           => { people => { mask => { email => { replace => 'x' } } } }
+
+		# Other tables have a column "email" too, which the mask would hide.
+		column_rules => [ { pattern => '.*', mask => 'none' } ],
+		tables       => { people => { mask => { email => { replace => 'x' } } } }
 	});
 wait_until { logged($node, qr/fail-point "after-progress-read" waits/) } 'the first worker';
 my $pid = worker_pid($node, 'steady');
