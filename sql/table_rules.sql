@@ -72,6 +72,9 @@ ROLLBACK;
 SELECT kafka.set_table('regress_tr', 's.pay_1', '{"mask": {"name": "omit"}}');
 SELECT options FROM stored WHERE "table" = 's.pay_1'::regclass;
 
+-- The late mask has sent the row again.
+SELECT * FROM records('regress_tr.pay');
+
 -- A rule shows no more than column_rules, whichever comes first.
 BEGIN;
 SELECT kafka.alter_pipeline('regress_tr', '{"column_rules": [{"pattern": ".*[.]card", "mask": "omit"}]}');
