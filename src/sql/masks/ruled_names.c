@@ -47,6 +47,7 @@
 #include "sql/masks/hidden_names.h"
 #include "sql/masks/kept_hidden.h"
 #include "sql/masks/ruled_names.h"
+#include "sql/masks/sent_columns.h"
 #include "sql/tables/sent.h"
 #include "sql/warnings/review.h"
 #include "sql/warnings/topic_history.h"
@@ -411,12 +412,6 @@ tk_keep_detached_hidden(const TkDefinition *d, const TkRelinking *change, Oid pa
 	}
 }
 
-bool
-tk_is_new_relation(Relation relation)
-{
-	return relation->rd_createSubid != InvalidSubTransactionId;
-}
-
 /* Did the table have a topic of its own before this transaction?  It has just got a parent. */
 static bool
 was_sent_alone(const TkDefinition *d, Oid relid)
@@ -429,18 +424,6 @@ was_sent_alone(const TkDefinition *d, Oid relid)
 	facts->parent = NULL;
 	facts->sending_parent = InvalidOid;
 	return tk_judge_table(&scope, facts).root == relid;
-}
-
-static bool
-may_have_rows(Oid relid)
-{
-	return tk_has_rows(relid) || tk_may_lack_source_rows(relid);
-}
-
-bool
-tk_may_have_rows_below(Oid relid)
-{
-	return tk_any_oid(tk_tables_below(list_make1_oid(relid)), may_have_rows);
 }
 
 /* An empty table has nothing to reveal, and a partition or an unsent child is like rows inserted into the parent. */

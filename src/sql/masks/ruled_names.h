@@ -25,10 +25,6 @@ extern void tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, cons
 extern List *tk_list_renamed_tables(const TkDefinition *d, const List *touched);
 extern void tk_keep_renamed_tables_hidden(const TkDefinition *d, const List *renamed);
 
-/* Has this transaction created the table?  May it or a descendant have rows, here or at a relay's source? */
-extern bool tk_is_new_relation(Relation relation);
-extern bool tk_may_have_rows_below(Oid relid);
-
 /* The table of the change has lost or got this parent. */
 extern void tk_keep_detached_hidden(const TkDefinition *d, const TkRelinking *change, Oid parent);
 extern void tk_keep_attached_hidden(const TkDefinition *d, const TkRelinking *change, Oid parent);

@@ -20,7 +20,9 @@
 
 #include "server/catalog/journal.h"
 #include "server/catalog/warnings.h"
+#include "server/oids.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
 #include "server/table/column_masks.h"
 #include "server/table/generated_columns.h"
 #include "server/table/relatives.h"
@@ -28,7 +30,6 @@
 #include "server/table/table_key.h"
 #include "server/table/table_topic.h"
 #include "sql/masks/late_masks.h"
-#include "sql/masks/ruled_names.h"
 #include "sql/masks/sent_columns.h"
 #include "sql/warnings/topic_history.h"
 
@@ -82,6 +83,24 @@ tk_decide_sent_columns(const TkDefinition *d, Oid relid, const TkTableEntry *ent
 	}
 	RelationClose(rel);
 	return columns;
+}
+
+bool
+tk_is_new_relation(Relation relation)
+{
+	return relation->rd_createSubid != InvalidSubTransactionId;
+}
+
+static bool
+may_have_rows(Oid relid)
+{
+	return tk_has_rows(relid) || tk_may_lack_source_rows(relid);
+}
+
+bool
+tk_may_have_rows_below(Oid relid)
+{
+	return tk_any_oid(tk_tables_below(list_make1_oid(relid)), may_have_rows);
 }
 
 static void

@@ -7,10 +7,16 @@
 
 #include "postgres.h"
 
+#include "utils/relcache.h"
+
 #include "server/catalog/catalog.h"
 
 /* Returns a TkColumnMask for each of the table's rows in kafka.pipeline_columns. */
 extern List *tk_decide_sent_columns(const TkDefinition *d, Oid relid, const TkTableEntry *entry);
+
+/* Has this transaction created the table?  May it or a descendant have rows, here or at a relay's source? */
+extern bool tk_is_new_relation(Relation relation);
+extern bool tk_may_have_rows_below(Oid relid);
 
 /*
  * Before a change: saves how the tables' columns are sent.  is_migration: it is DDL on tables, so effects may surprise.

@@ -69,8 +69,9 @@ is(query($node, q(SELECT string_agg("table"::text, ' ' ORDER BY topic) FROM kafk
 query($node, <<'SQL');
 BEGIN;
 SELECT kafka.set_table('auto', 'masked', '{"mask": {"v": "omit", "v_2": {"replace": "*"}}}');
-SELECT kafka.dismiss_warnings('auto', 'masked', kind) FROM unnest('{unmasked_copy,late_mask}'::text[]) kind;
+SELECT kafka.dismiss_warnings('auto', 'masked', 'unmasked_copy');
 COMMIT;
+SELECT kafka.dismiss_warnings('auto', 'masked', 'late_mask');
 SQL
 becomes($node, q(SELECT kind FROM kafka.warnings WHERE "table" = 'masked'::regclass), '', 'a copy has got its mask');
 is_mirrored($node, 'auto.public.masked', q(SELECT id, '*' AS v_2 FROM masked), '... so its table is repaired');
