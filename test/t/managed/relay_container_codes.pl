@@ -91,7 +91,7 @@ $container->write_file("${file}allow: $plan->{allow}");
 like($container->run_script(['apply']), qr/^0: /, 'the file takes the code of --allow');
 
 $container->write_file("${file}allow: [yes]");
-like($container->run_script(['apply']), qr/^3: .*line 13: "allow" has a value that is not a code/, 'a word is no code');
+like($container->run_script(['apply']), qr/^3: .*line 14: "allow" has a value that is not a code/, 'a word is no code');
 
 $container->kill_all;
 unlike(slurp_file($_), qr/not_to_be_shown/, 'no secret is in ' . s{.*/}{}r)

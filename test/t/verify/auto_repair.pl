@@ -36,8 +36,10 @@ CREATE TABLE parts_2 PARTITION OF parts FOR VALUES IN (2);
 INSERT INTO parts VALUES (1), (2);
 CREATE SCHEMA aside;
 SQL
+# Without the rule, the mask would hide column v of later tables.
 create_pipeline($node, 'auto', options => {
 	include => 'public[.].*', auto_repair => 'rows', resend_history => \1, topic_partitions => 1,
+	column_rules => [ { pattern => '.*[.]v', mask => 'none' } ],
 	tables => { masked => { mask => { v => 'omit' } } } });
 
 #
