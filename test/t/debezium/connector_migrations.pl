@@ -77,9 +77,10 @@ INSERT INTO S.t VALUES (1, 'secret', 'a');
 BEGIN; $ways{$schema}; INSERT INTO S.t VALUES (2, 'secret', 'b'); COMMIT;
 INSERT INTO S.t VALUES (3, 'secret', 'c');
 SQL
-	is( join(' ', $said =~ /"(\w+)" sends column "pan" of table $schema\.t in clear/g),
+	is( join(' ', $said =~ /"(\w+)": table $schema\.t is sent with a mask for column "pan"/g),
 		$schema =~ /^(renames|drop_)/ ? 'moved_bare' : '',
-		"$schema: only a pipeline that doesn't follow names warns of a column in clear");
+		"$schema: only a pipeline that doesn't follow names hides the column by its name");
+	unlike($said, qr/sends column "pan"/, '... and none sends it in clear');
 }
 foreach my $topic (map { ("moved_mask.$_.t", "moved_list.$_.t", "moved_rule.$_.t") } @schemas)
 {
