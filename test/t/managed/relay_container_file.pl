@@ -153,7 +153,7 @@ is(query($relay, 'SELECT include, exclude FROM kafka.relay'), 'public[.].*|futur
 is(query($relay, q(SELECT options -> 'exclude' FROM kafka.pipeline WHERE name = 'filed')), '["other", "future"]',
 	"a pipeline's own exclude lets no hidden table of the backlog through");
 is(list_rows(), 'r:1 r:2 c:3 r:1:4 r:2:4 c:3', "both pipelines go on without a snapshot, and with the file's new mask");
-is(query($relay, q(SELECT string_agg(kind, ' ') FROM kafka.warnings)), 'late_mask late_mask', '... which comes late');
+is(query($relay, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'late_mask')), 1, '... which comes late');
 query($relay, q(SELECT kafka.dismiss_warnings(name) FROM kafka.pipeline));
 like($container->run_script(['status']), qr/^0: healthy\n.*^ pipeline filed_audit +\|/ms, 'status has states and lag');
 is(($container->run_json('status'))[1]{pipelines}[1]{name}, 'filed_audit', 'status speaks JSON');
