@@ -197,7 +197,7 @@ END $$;
 COMMENT ON FUNCTION kafka.try_indexed_pattern(text, text[], jsonb, text) IS 'internal: kafka.try_pattern(), but faster';
 
 -- Returns a row for each pattern with alternatives that match none of the names.  In a pattern that can hide data each
--- word counts.  The item is that of kafka.check(), or an argument of a relay.
+-- word counts.  The item is that of kafka.check(), or an argument of a relay.  harmless: the rules that hide nothing
 --
 -- With "applied" the function also judges each word that these patterns don't have.  It may be for future tables or
 -- columns, so new_words has it with the exposed names that it nearly matches.  The pattern is_refused if there is such a
@@ -206,15 +206,14 @@ COMMENT ON FUNCTION kafka.try_indexed_pattern(text, text[], jsonb, text) IS 'int
 -- Callers may hold locks, and each miss may read all names.  So the more names there are, the fewer misses of applied
 -- patterns are reported, and the fewer misses get a guess.
 CREATE FUNCTION kafka.review_patterns(item text, patterns text[], names text[], applied text[] DEFAULT NULL,
-	exposed text[] DEFAULT '{}', OUT finding text, OUT hint text, OUT pattern text, OUT is_refused boolean,
-	OUT is_unmatched boolean, OUT new_words jsonb)
+	exposed text[] DEFAULT '{}', harmless integer[] DEFAULT '{}', OUT finding text, OUT hint text, OUT pattern text,
+	OUT is_refused boolean, OUT is_unmatched boolean, OUT new_words jsonb)
 RETURNS SETOF record
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET standard_conforming_strings = on SET jit = off
 SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
 	is_for_columns CONSTANT boolean := item = 'option column_rules';
 	is_rule CONSTANT boolean := item IN ('option column_rules', 'option table_rules');
-	can_hide CONSTANT boolean := is_rule OR item IN ('option exclude', 'argument exclude');
 	flag CONSTANT text := CASE item WHEN 'option store' THEN 'c' ELSE 'i' END;
 
 	-- A relay has no copies of the tables that it excludes itself.
@@ -227,6 +226,7 @@ DECLARE
 		GROUP BY 1) t (key, own));
 	max_misses CONSTANT integer := greatest(10, 500000 / (cardinality(names) + 1));
 	misses integer := 0;
+	can_hide boolean;
 	is_new boolean;
 	known text[];
 	parts text[];
@@ -243,7 +243,8 @@ DECLARE
 BEGIN
 	FOR number IN 1..cardinality(patterns) LOOP
 		pattern := patterns[number];
-		is_new := applied IS NOT NULL AND pattern <> ALL (applied);
+		can_hide := (is_rule OR item IN ('option exclude', 'argument exclude')) AND number <> ALL (harmless);
+		is_new := can_hide AND applied IS NOT NULL AND pattern <> ALL (applied);
 		is_unmatched := false;
 		is_corrected := false;
 		new_words := '{}';
@@ -312,5 +313,5 @@ BEGIN
 		RETURN NEXT;
 	END LOOP;
 END $$;
-COMMENT ON FUNCTION kafka.review_patterns(text, text[], text[], text[], text[]) IS
+COMMENT ON FUNCTION kafka.review_patterns(text, text[], text[], text[], text[], integer[]) IS
 'internal: the patterns that match nothing';

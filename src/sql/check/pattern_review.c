@@ -34,10 +34,11 @@ tk_define_patterns_setting(void)
 void
 tk_review_patterns(TkCheckReport *report, TkPatternReview review)
 {
-	const char *sql = "SELECT finding, hint, is_refused FROM kafka.review_patterns($1, $2 COLLATE \"C\", $3, $4, $5)";
-	Oid			types[5] = {TEXTOID, TEXTARRAYOID, TEXTARRAYOID, TEXTARRAYOID, TEXTARRAYOID};
-	List	   *lists[4] = {review.patterns, review.names, review.applied, review.exposed};
-	Datum		values[5] = {CStringGetTextDatum(review.item)};
+	const char *sql = "SELECT finding, hint, is_refused "
+		"FROM kafka.review_patterns($1, $2 COLLATE \"C\", $3, $4, $5, $6::integer[])";
+	Oid			types[6] = {TEXTOID, TEXTARRAYOID, TEXTARRAYOID, TEXTARRAYOID, TEXTARRAYOID, TEXTARRAYOID};
+	List	   *lists[5] = {review.patterns, review.names, review.applied, review.exposed, review.harmless};
+	Datum		values[6] = {CStringGetTextDatum(review.item)};
 	Privileged	saved;
 	MemoryContext caller = CurrentMemoryContext;
 
@@ -46,7 +47,7 @@ tk_review_patterns(TkCheckReport *report, TkPatternReview review)
 	tk_check_named_tables(sql);
 	tk_begin_privileged(&saved);
 	(void) SPI_execute_with_args(sql, lengthof(types), types, values,
-								 review.may_refuse && tk_checks_patterns ? NULL : "   n ", false, 0);
+								 review.may_refuse && tk_checks_patterns ? NULL : "   n  ", false, 0);
 	MemoryContextSwitchTo(caller);
 	for (uint64 row = 0; row < SPI_processed; row++)
 	{
@@ -132,65 +133,24 @@ hides_something(const TkTableRule *rule)
 	return false;
 }
 
-/* Returns the patterns that no hiding rule has. */
-static List *
-list_harmless(const List *patterns, const List *hiding)
-{
-	List	   *harmless = NIL;
-	const ListCell *each;
-	const ListCell *lc;
-
-	foreach(each, patterns)
-	{
-		bool		hides = false;
-
-		foreach(lc, hiding)
-			hides = hides || strcmp(lfirst(each), lfirst(lc)) == 0;
-		harmless = hides ? harmless : lappend(harmless, lfirst(each));
-	}
-	return harmless;
-}
-
-static List *
-list_table_patterns(const List *rules, bool only_hiding)
-{
-	List	   *patterns = NIL;
-	const ListCell *lc;
-
-	foreach(lc, rules)
-	{
-		if (!only_hiding || hides_something(lfirst(lc)))
-			patterns = lappend(patterns, ((const TkTableRule *) lfirst(lc))->pattern);
-	}
-	return patterns;
-}
-
 void
 tk_review_table_rules(const TkPlannedPipeline *pipeline, const TkPipelineOptions *applied)
 {
-	const List *rules = pipeline->options->table_rules;
-	TkPatternReview review = {.patterns = list_table_patterns(rules, false),.may_refuse = applied != NULL};
-
-	if (applied != NULL)
-		review.applied = list_concat(list_table_patterns(applied->table_rules, true),
-									 list_harmless(review.patterns, list_table_patterns(rules, true)));
-	review_option(pipeline, "table_rules", review, true);
-}
-
-static List *
-list_column_patterns(const List *rules, bool only_hiding)
-{
-	List	   *patterns = NIL;
+	TkPatternReview review = {.may_refuse = applied != NULL};
 	const ListCell *lc;
 
-	foreach(lc, rules)
+	foreach(lc, pipeline->options->table_rules)
 	{
-		const TkColumnRule *rule = lfirst(lc);
-
-		if (!only_hiding || rule->mask != NULL)
-			patterns = lappend(patterns, rule->pattern);
+		review.patterns = lappend(review.patterns, ((const TkTableRule *) lfirst(lc))->pattern);
+		if (!hides_something(lfirst(lc)))
+			review.harmless = lappend(review.harmless, psprintf("%d", list_length(review.patterns)));
 	}
-	return patterns;
+	foreach(lc, applied != NULL ? applied->table_rules : NIL)
+	{
+		if (hides_something(lfirst(lc)))
+			review.applied = lappend(review.applied, ((const TkTableRule *) lfirst(lc))->pattern);
+	}
+	review_option(pipeline, "table_rules", review, true);
 }
 
 /* Rules see a column also under the names of its table's ancestors, and they don't apply to an outbox. */
@@ -219,14 +179,20 @@ add_ruled_columns(TkPatternReview *review, const TkSentTable *table)
 void
 tk_review_column_rules(const TkPlannedPipeline *pipeline, const TkPipelineOptions *applied)
 {
-	const List *rules = pipeline->options->column_rules;
-	TkPatternReview review = {.item = "option column_rules",.patterns = list_column_patterns(rules, false)};
-	ListCell   *lc;
+	TkPatternReview review = {.item = "option column_rules",.may_refuse = applied != NULL && tk_checks_patterns};
+	const ListCell *lc;
 
-	review.may_refuse = applied != NULL && tk_checks_patterns;
-	if (review.may_refuse)
-		review.applied = list_concat(list_column_patterns(applied->column_rules, true),
-									 list_harmless(review.patterns, list_column_patterns(rules, true)));
+	foreach(lc, pipeline->options->column_rules)
+	{
+		review.patterns = lappend(review.patterns, ((const TkColumnRule *) lfirst(lc))->pattern);
+		if (((const TkColumnRule *) lfirst(lc))->mask == NULL)
+			review.harmless = lappend(review.harmless, psprintf("%d", list_length(review.patterns)));
+	}
+	foreach(lc, applied != NULL ? applied->column_rules : NIL)
+	{
+		if (((const TkColumnRule *) lfirst(lc))->mask != NULL)
+			review.applied = lappend(review.applied, ((const TkColumnRule *) lfirst(lc))->pattern);
+	}
 	foreach(lc, pipeline->tables)
 		add_ruled_columns(&review, ((const TkPlannedTable *) lfirst(lc))->sent);
 	tk_review_patterns(pipeline->report, review);

@@ -17,8 +17,9 @@ typedef struct TkPatternReview
 	const char *item;
 	List	   *patterns;
 	List	   *names;			/* all that a pattern can match */
+	List	   *harmless;		/* the numbers of the rules that hide nothing, from 1 */
 	bool		may_refuse;		/* the next two fields count only with this one */
-	List	   *applied;		/* the patterns that are never refused, because they aren't new or hide nothing */
+	List	   *applied;		/* the hiding patterns before the call, whose words are never refused */
 	List	   *exposed;		/* the names that would be sent, and in clear */
 } TkPatternReview;
 
