@@ -294,10 +294,12 @@ make_review(const Trial *trial, const char *item, const char *pattern)
 	return review;
 }
 
+/* A successor is compared with the lost relay instead. */
 static void
 review_exclude(TkCheckReport *report, const Trial *trial)
 {
-	const char *applied = tk_text_at(tk_relay_query("SELECT min(exclude) FROM kafka.relay", TK_NO_ARGS), 0, 0);
+	TkTextRows	stored = tk_relay_query("SELECT exclude FROM kafka.relay", TK_NO_ARGS);
+	const char *applied = stored.nrows > 0 ? tk_text_at(stored, 0, 0) : trial->relay->adopts ? trial->relay->exclude : NULL;
 	TkPatternReview review = make_review(trial, "argument exclude", trial->relay->exclude);
 	text	   *include = tk_join_patterns(list_make1(pstrdup(trial->relay->include)));
 	text	   *exclude = tk_join_patterns(review.patterns);

@@ -388,6 +388,7 @@ create_pipeline(FunctionCallInfo fcinfo)
 	List	   *tables = NIL;
 	List	   *choices;
 	TkStartPoint *start;
+	bool		is_heir;
 	Privileged	saved;
 	TkDefinition *d;
 	MemoryContext context = CurrentMemoryContext;
@@ -430,8 +431,11 @@ create_pipeline(FunctionCallInfo fcinfo)
 		tk_note_redefinition(NULL, d);
 	if (publication != NULL)
 		warn_of_publication(d);
-	tk_review_given_options(d, raw_options, NULL);
-	if (tk_begin_heir(d->pipeline_id))
+
+	/* An heir has the patterns of the lost pipeline, or it is held back. */
+	is_heir = tk_begin_heir(d->pipeline_id);
+	tk_review_given_options(d, raw_options, is_heir ? options : NULL);
+	if (is_heir)
 	{
 		d = tk_definition_by_id(d->pipeline_id);
 		start = NULL;			/* the lost pipeline has taken over from the connector */
