@@ -151,7 +151,8 @@ typedef struct TkComparison
 	/* The topic */
 	bool		lacks_topic;	/* there is no verdict because the topic doesn't exist */
 	bool		lost_records;	/* retention or another program has removed the start of a partition */
-	TkOffsets	rebuilt;		/* kafka.rebuild() has removed the records before these offsets, and no row with them */
+	TkOffsets	rebuilt;		/* kafka.rebuild() has removed the records before these offsets, and no row with
+								 * them */
 	TkOffsets	earlier;		/* "before" of the previous round */
 	TkOffsets	before;			/* the topic's end before this round read the table */
 	TkOffsets	read;			/* the topic has been read up to here */
@@ -191,7 +192,8 @@ typedef struct TkComparison
 	int			sampled_rows;
 
 	/* For rebuilding.c */
-	int64		alien_records;	/* of another program, server or tenant; the table's own under an earlier name aren't */
+	int64		alien_records;	/* of another program, server or tenant; the table's own under an earlier name
+								 * aren't */
 	int64		unsendable_rows;
 	bool		may_have_archive;	/* kafka.kept_keys has an event that the option auto_delete doesn't cover */
 	bool		has_former_keys;

@@ -35,7 +35,7 @@ void
 tk_review_patterns(TkCheckReport *report, TkPatternReview review)
 {
 	const char *sql = "SELECT finding, hint, is_refused "
-		"FROM kafka.review_patterns($1, $2 COLLATE \"C\", $3, $4, $5, $6::integer[])";
+	"FROM kafka.review_patterns($1, $2 COLLATE \"C\", $3, $4, $5, $6::integer[])";
 	Oid			types[6] = {TEXTOID, TEXTARRAYOID, TEXTARRAYOID, TEXTARRAYOID, TEXTARRAYOID, TEXTARRAYOID};
 	List	   *lists[5] = {review.patterns, review.names, review.applied, review.exposed, review.harmless};
 	Datum		values[6] = {CStringGetTextDatum(review.item)};

@@ -124,7 +124,10 @@ lapses(const Former *former, Lapse lapse, const TkColumnMask *column)
 	if (lapse == LAPSE_NONE || tk_has_column(former->lasting, column->name))
 		return false;
 
-	/* The column of a new table has its mask only because the table is new.  The one whose place it takes decides. */
+	/*
+	 * The column of a new table has its mask only because the table is new.  The one whose place it takes
+	 * decides.
+	 */
 	if (column->origin != TK_BY_RULE)
 		return column->origin == TK_BY_NAME && get_attnum(former->sources.relid, column->name) == column->number;
 	foreach(lc, former->sources.names)
@@ -208,7 +211,10 @@ keep_hidden(const Former *former)
 		if (then->origin == TK_BY_NAME && now->number != 0 && tk_is_left_out(d, relid, now->name))
 			continue;
 
-		/* A rule's mask is kept even if the name hides the column too, because a kept mask comes before later rules. */
+		/*
+		 * A rule's mask is kept even if the name hides the column too, because a kept mask comes before later
+		 * rules.
+		 */
 		if (now->number != 0 && must_keep_mask(former, first, then, is_left_to_name ? NULL : now->mask))
 		{
 			TkColumnMask *column = tk_make_column_mask(now->number, then->mask);

@@ -498,7 +498,10 @@ tk_rebuild(PG_FUNCTION_ARGS)
 	tk_admit_verify_request(d, &rebuild.request);
 	rebuild.name = tk_qualified_name(rebuild.table);
 
-	/* A claim registers its release for the process's end, and an error's cleanup must be the latest such callback. */
+	/*
+	 * A claim registers its release for the process's end, and an error's cleanup must be the latest such
+	 * callback.
+	 */
 	claim_pipeline();
 	PG_ENSURE_ERROR_CLEANUP(end_rebuild, 0);
 	take_steps();
