@@ -142,6 +142,9 @@ propose_remedy(const Subject *s, TkAdvice *advice)
 	advice->remedy = "dismiss";
 	if (s->is_outbox && s->kind == TK_WARNING_SKIPPED)
 		return psprintf("Insert the missing events again%s. Then %s.", s->place, s->dismissal);
+	if (s->kind == TK_WARNING_LATE_MASK && (!s->is_comparable || s->is_tenant))
+		return psprintf("The warning ends when Kafka has dropped these records. A rebuild needs a key and a topic "
+						"that is not shared. To accept that they stay until then, %s.", s->dismissal);
 	if (s->kind == TK_WARNING_LATE_MASK)
 		return psprintf("The warning ends when Kafka has dropped these records. To remove them now, "
 						"CALL kafka.rebuild(%s).", s->arguments);

@@ -130,8 +130,8 @@ store_copy(const ClearCopy *copy, const List *all)
 		warning.hint = psprintf("Hide it: %s. Values that are sent already stay in its topic.",
 								tk_propose_omission(d, copy->relid, columns, NULL));
 	else if (SearchSysCacheExists1(RELOID, ObjectIdGetDatum(copy->relid)))
-		warning.hint = psprintf("The values that were written to the copy stay in the topic. To be rid of them, %s, "
-								"and delete the old topic.", tk_propose_new_topic(d, copy->relid));
+		warning.hint = psprintf("The values that were written to the copy stay in the topic. %s removes them.",
+								tk_propose_rebuild(d, copy->relid));
 	else
 	{
 		warning.hint = tk_make_nameless_hint(d, warning.kind, warning.reason);

@@ -42,6 +42,7 @@ CREATE TABLE @_0 PARTITION OF @ FOR VALUES IN (0);
 CREATE TABLE @_1 (id int PRIMARY KEY);
 SQL
 create_storing_relay($relay, 'rq', $source);
+query($relay, 'ALTER ROLE ALL SET transactional_kafka.check_patterns = off');    # a later table has the column
 create_pipeline($relay, 'rq', options => { include => '\w+\.[a-z]+', topic_partitions => 1,
 	column_rules => [ { pattern => '.*\.email', mask => 'omit' } ] });
 

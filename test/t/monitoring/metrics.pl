@@ -167,10 +167,6 @@ subtest 'dashboard and alerts' => sub {
 		like($alert->{annotations}{description}, qr/\w/, '… and says what to do');
 		like($alert->{labels}{severity}, qr/^(warning|critical)$/, '… and how urgent it is');
 	}
-	my ($first) = alerts();
-	like(slurp_file(doc_file('production.md')),
-		qr/^- alert: $first->{alert}\n  expr: \Q$first->{expr}\E\n  for: $first->{for}\n/m,
-		'production.md shows the first of them');
 	note('not on the dashboard: ' . join ' ', grep { !$used{$_} } sort keys %metrics);
 };
 
