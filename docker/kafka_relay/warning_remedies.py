@@ -178,6 +178,8 @@ def hide_copy(w: Warned) -> list[Step]:
 def remove_clear_values(w: Warned) -> list[Step]:
     if not w.is_sent:
         return hide_copy(w)
+    if not (w.key and w.topic):
+        return [w.dismiss("The warning ends when Kafka has dropped these records. To accept that they stay until then")]
     return [*store_first(w),
             w.run("The warning ends when Kafka has dropped these records. To remove them now", "rebuild")]
 

@@ -16,7 +16,7 @@ BEGIN ATOMIC
 		('former_live_relay', '', true),
 		('from_debezium', 'text, name', true),
 		('resync_relay', 'name', true),
-		('review_patterns', 'text, text[], text[]', true),
+		('review_patterns', 'text, text[], text[]', false),
 		('relay_compare_options', 'jsonb, jsonb', false),
 		('relay_compare_options', 'jsonb, jsonb, integer', false),
 		('relay_compare_ruled', 'kafka.pipeline, regclass, jsonb, jsonb', false),

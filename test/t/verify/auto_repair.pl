@@ -233,7 +233,9 @@ SQL
 
 subtest 'keys stay after skip() has left out the changes of a table' => sub {
 	create_topic('skips.aside_clashing');
-	create_pipeline($node, 'skips', options => { include => 'aside[.]clashing' });
+	
+	# Without a snapshot the table can't wait for its topic.
+	create_pipeline($node, 'skips', options => { include => 'aside[.]clashing', snapshot => 'none' });
 	query($node, 'BEGIN; CREATE TABLE aside.clashing (id int PRIMARY KEY); INSERT INTO aside.clashing VALUES (1); COMMIT');
 	is_stopped($node, 'skips', 'failed', 'aside_clashing');
 	KafkaRequest::delete_topic(broker(), 'skips.aside_clashing') == 0 or die 'the topic stays';
