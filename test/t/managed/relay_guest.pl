@@ -207,7 +207,7 @@ cmp_ok($among_many->{$_}, '<', $among_few->{$_} + 200, "$_ reads no more of the 
   foreach sort keys %$among_few;
 note explain $among_few, $among_many;
 
-query($relay, "CALL kafka.$_('rg')") foreach qw(drop_pipeline drop_relay);
+query($relay, "CALL kafka.$_") foreach q(drop_pipeline('rg', force => true)), q(drop_relay('rg'));
 is(list_leftovers($source), '', "the administrator's rights suffice to remove the relay");
 
 done_testing();
