@@ -140,18 +140,20 @@ DECLARE
 BEGIN
 	RETURN QUERY SELECT t FROM unnest(types) t WHERE t ->> 'is' = 'type';
 	RETURN QUERY
-	SELECT kafka_relay_NAME.add_digest(jsonb_strip_nulls(jsonb_build_object(
+	SELECT kafka_relay_NAME.add_digest(jsonb_strip_nulls((
+		SELECT jsonb_build_object('generated_inputs', jsonb_object_agg(g.attname, inputs),
+			'unpublished', jsonb_object_agg(g.attname, inputs)
+				FILTER (WHERE attgenerated = 's' AND kafka_relay_NAME.has_option('generated_columns', '[true]')))
+		FROM pg_attribute g, to_jsonb(ARRAY(SELECT i ->> 'name' FROM jsonb_array_elements(columns) i
+			WHERE (i ->> 'number')::smallint = ANY (kafka_relay_NAME.list_inputs(relid, g.attnum)))) inputs
+		WHERE attrelid = relid AND NOT attisdropped AND NOT kafka_relay_NAME.is_copied(attgenerated)
+	) || jsonb_build_object(
 		'is', 'table', 'oid', relid::bigint, 'schema', n.nspname, 'name', c.relname,
 		'logged', c.relpersistence = 'p' AND c.relkind <> 'f', 'file', c.relfilenode::bigint,
 		'toast', c.reltoastrelid::bigint, 'last_column', c.relnatts, 'columns', columns, 'stamped', 2,
 		'generated', (SELECT string_agg('"' || attname || '"', ', ' ORDER BY attnum) FROM pg_attribute
 			WHERE attrelid = relid AND NOT kafka_relay_NAME.is_copied(attgenerated) AND NOT attisdropped),
 		'generated_columns', kafka_relay_NAME.describe_generated(relid),
-		'unpublished', (SELECT jsonb_object_agg(g.attname, ARRAY(SELECT i ->> 'name' FROM jsonb_array_elements(columns) i
-				WHERE (i ->> 'number')::smallint = ANY (kafka_relay_NAME.list_inputs(relid, g.attnum))))
-			FROM pg_attribute g WHERE attrelid = relid AND NOT attisdropped AND CASE attgenerated WHEN 's'
-				THEN NOT kafka_relay_NAME.is_copied('s')
-					AND kafka_relay_NAME.has_option('generated_columns', '[true]') END),
 		'expressions', kafka_relay_NAME.describe_expressions(relid, columns),
 		'named_types', (SELECT jsonb_agg(DISTINCT t - 'is') FROM unnest(types) t WHERE t ->> 'is' = 'named'),
 		'identity', kafka_relay_NAME.find_own_identity(relid, c.relreplident),

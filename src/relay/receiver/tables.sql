@@ -252,6 +252,7 @@ BEGIN
 	IF (reason, hint) IS DISTINCT FROM (known.obstacle, known.obstacle_hint)
 		OR received ? 'inserts_only' <> known.inserts_only
 		OR received -> 'spare_index' IS DISTINCT FROM known.description -> 'spare_index'
+		OR received -> 'generated_inputs' IS DISTINCT FROM known.description -> 'generated_inputs'
 		OR received -> 'unpublished' IS DISTINCT FROM known.description -> 'unpublished'
 		OR (received ? 'partitioning' AND (received -> 'primary_key', received -> 'identity_index')
 			IS DISTINCT FROM (known.description -> 'primary_key', known.description -> 'identity_index'))

@@ -7,11 +7,15 @@
  *
  * The application's DDL writes here, so the table has no key on which that DDL could wait.  If two transactions store
  * the same entry, the stricter mask counts.
+ *
+ * A hidden name ignores the case of ASCII letters, as a rule does.  A table's own entry is for exactly one column,
+ * because a table may send "Email" in clear and hide "email".
  */
 #include "postgres.h"
 
 #include "access/table.h"
 #include "utils/builtins.h"
+#include "utils/formatting.h"
 #include "utils/hsearch.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
@@ -61,6 +65,8 @@ search(HTAB *entries, const char *pipeline, const char *table, const char *colum
 
 	namestrcpy(&key.pipeline, pipeline);
 	namestrcpy(&key.column, column);
+	for (char *c = NameStr(key.column); strcmp(table, TK_ANY_TABLE) == 0 && *c != '\0'; c++)
+		*c = (char) pg_ascii_tolower((unsigned char) *c);
 	strlcpy(key.table, table, sizeof(key.table));
 	return hash_search(entries, &key, action, found);
 }
@@ -165,32 +171,37 @@ tk_recall_mask(const TkDefinition *d, const char *table, const char *column, con
 	return entry != NULL;
 }
 
-/* table: NULL for all */
-static void
-delete_entries(const TkDefinition *d, const char *table, const char *column)
+char *
+tk_fold_name(const char *column)
 {
-	TkCell		of_table = TK_CELL(table != NULL ? "table" : NULL, CStringGetTextDatum(table != NULL ? table : ""));
-	ListCell   *lc;
-
-	foreach(lc, tk_find_rows(MEMORY, TK_CELLS(TK_CELL("pipeline", tk_make_name(d->name)),
-											  TK_CELL("column", tk_make_name(column)), of_table)))
-		(void) tk_delete_row(lfirst(lc));
+	return asc_tolower(column, strlen(column));
 }
 
 void
 tk_remember_mask(const TkDefinition *d, const char *table, const char *column, const TkMask *mask)
 {
 	TkCell		stored = {"mask", mask != NULL ? JsonbPGetDatum(tk_format_mask(mask)) : (Datum) 0, mask == NULL};
+	TkCell		of_pipeline = TK_CELL("pipeline", tk_make_name(d->name));
+	TkCell		of_column = TK_CELL("column", tk_make_name(column));
+	TkCell		of_table = TK_CELL("table", CStringGetTextDatum(table));
+	ListCell   *lc;
 
-	delete_entries(d, table, column);
-	tk_insert_row(MEMORY, TK_CELLS(TK_CELL("pipeline", tk_make_name(d->name)), TK_CELL("column", tk_make_name(column)),
-								   TK_CELL("table", CStringGetTextDatum(table)), stored));
+	foreach(lc, tk_find_rows(MEMORY, TK_CELLS(of_pipeline, of_column, of_table)))
+		(void) tk_delete_row(lfirst(lc));
+	tk_insert_row(MEMORY, TK_CELLS(of_pipeline, of_column, of_table, stored));
 }
 
 void
 tk_forget_hidden_name(const TkDefinition *d, const char *column)
 {
-	delete_entries(d, NULL, column);
+	const char *folded = tk_fold_name(NameStr(*DatumGetName(tk_make_name(column))));
+	ListCell   *lc;
+
+	foreach(lc, tk_find_rows(MEMORY, TK_CELLS(TK_CELL("pipeline", tk_make_name(d->name)))))
+	{
+		if (strcmp(tk_fold_name(tk_get_text(lfirst(lc), "column")), folded) == 0)
+			(void) tk_delete_row(lfirst(lc));
+	}
 }
 
 /* The second invalidation makes decoding describe its tables again. */

@@ -17,6 +17,7 @@
 
 #include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
+#include "executor/spi.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "utils/builtins.h"
@@ -30,7 +31,9 @@
 #include "server/oids.h"
 #include "server/options/dated_options.h"
 #include "server/pg_compat.h"
+#include "server/relayed/relay_copies.h"
 #include "server/table/column_masks.h"
+#include "server/table/generated_columns.h"
 #include "server/table/name_memory.h"
 #include "server/table/relatives.h"
 #include "server/table/sending.h"
@@ -49,6 +52,8 @@ typedef struct JudgedTable
 	List	   *names;			/* of TkRuledName: the table and its ancestors */
 	List	   *columns;		/* of TkColumnMask */
 } JudgedTable;
+
+static const TkMask omit = {.kind = TK_MASK_OMIT};
 
 static const char *
 name_table(Oid relid)
@@ -94,12 +99,13 @@ judge_tables(const TkDefinition *d, const List *relids)
 	return tables;
 }
 
-/* Returns the set of relations with a column of these names.  No index tells, but a scan beats asking each table. */
+/* Returns the set of relations with a column of these folded names.  A scan beats asking each table. */
 static List *
 find_tables_with(const List *columns)
 {
 	static TkStatement find = {
-		"SELECT DISTINCT attrelid FROM pg_catalog.pg_attribute WHERE attname = ANY ($1::pg_catalog.name[])",
+		"SELECT DISTINCT attrelid FROM pg_catalog.pg_attribute "
+		"WHERE pg_catalog.lower(attname COLLATE pg_catalog.\"C\") = ANY ($1)",
 		1, {TEXTARRAYOID}, NULL
 	};
 	Datum		names = PointerGetDatum(strlist_to_textarray(unconstify(List *, columns)));
@@ -110,8 +116,9 @@ find_tables_with(const List *columns)
 
 /* Adds the mask to a list of TkColumnMask, unless the list or the memory has one as strict for this name. */
 static List *
-add_if_stricter(const TkDefinition *d, List *news, const char *name, const TkMask *mask)
+add_if_stricter(const TkDefinition *d, List *news, const char *column, const TkMask *mask)
 {
+	char	   *name = tk_fold_name(column);
 	TkColumnMask *known = unconstify(TkColumnMask *, tk_column_by_name(news, name));
 	const TkMask *strictest = known->mask;
 
@@ -122,10 +129,78 @@ add_if_stricter(const TkDefinition *d, List *news, const char *name, const TkMas
 	if (known->mask == NULL)
 	{
 		known = tk_make_column_mask(0, NULL);
-		known->name = pstrdup(name);
+		known->name = name;
 		news = lappend(news, known);
 	}
 	known->mask = mask;
+	return news;
+}
+
+/* A backup table has a generated column as an ordinary one, even if the option generated_columns doesn't send it. */
+static List *
+add_unsent_generated(const TkDefinition *d, List *news, const JudgedTable *table)
+{
+	ListCell   *each;
+	ListCell   *lc;
+
+	foreach(each, tk_list_generated_columns(table->relid))
+	{
+		const TkGeneratedColumn *generated = (const TkGeneratedColumn *) lfirst(each);
+
+		foreach(lc, tk_column_by_number(table->columns, generated->number)->number == 0 ? generated->inputs : NIL)
+		{
+			if (tk_column_by_number(table->columns, lfirst_int(lc))->mask != NULL)
+				news = add_if_stricter(d, news, get_attname(table->relid, generated->number, false), &omit);
+		}
+	}
+	return news;
+}
+
+/* So it has those that a relay's copy lacks.  Each counts with its own mask, or as omitted if an input is hidden. */
+static List *
+add_uncopied_generated(const TkDefinition *d, List *news, const JudgedTable *table)
+{
+	static TkStatement find = {
+		"SELECT g.key, g.value ?| $2 FROM kafka.relay_table, "
+		"pg_catalog.jsonb_each(description -> 'generated_inputs') g WHERE \"table\" = $1",
+		2, {REGCLASSOID, TEXTARRAYOID}, NULL
+	};
+	Datum		values[2] = {ObjectIdGetDatum(table->relid)};
+	List	   *hidden = NIL;
+	List	   *columns = NIL;
+	List	   *derived = NIL;
+	TkMaskSources sources;
+	uint64		count;
+	ListCell   *lc;
+
+	if (table->columns == NIL || tk_list_uncopied_columns(table->relid) == NULL)
+		return news;
+	foreach(lc, table->columns)
+	{
+		if (((TkColumnMask *) lfirst(lc))->mask != NULL)
+			hidden = lappend(hidden, ((TkColumnMask *) lfirst(lc))->name);
+	}
+	values[1] = PointerGetDatum(strlist_to_textarray(hidden));
+	count = tk_execute(&find, values, NULL, false);
+	for (uint64 i = 0; i < count; i++)
+	{
+		TkColumnMask *column = tk_make_column_mask(0, NULL);
+
+		column->name = SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1);
+		columns = lappend(columns, column);
+		if (strcmp(SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 2), "t") == 0)
+			derived = lappend(derived, column);
+	}
+	sources = tk_load_mask_sources(d, table->relid, tk_load_table_entry(d, table->relid));
+	foreach(lc, tk_decide_masks(&sources, columns))
+	{
+		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
+
+		if (column->mask != NULL && column->origin != TK_BY_NAME)
+			news = add_if_stricter(d, news, column->name, column->mask);
+		else if (list_member_ptr(derived, column))
+			news = add_if_stricter(d, news, column->name, &omit);
+	}
 	return news;
 }
 
@@ -147,6 +222,8 @@ find_new_names(const TkDefinition *d, const List *tables, const List *masks)
 			if (column->mask != NULL)
 				news = add_if_stricter(d, news, column->name, column->mask);
 		}
+		news = add_unsent_generated(d, news, lfirst(each));
+		news = add_uncopied_generated(d, news, lfirst(each));
 	}
 	return news;
 }
@@ -166,7 +243,7 @@ needs_entry(const TkDefinition *d, const JudgedTable *table, const char *name, c
 }
 
 /*
- * Returns whether it has stored any entry.  fresh: the names (char *) that weren't hidden until now.  If a partition
+ * Returns whether it has stored any entry.  fresh: the folded names that weren't hidden until now.  If a partition
  * sends one of them in clear under its own name, later partitions of its root do so too.
  */
 static bool
@@ -180,7 +257,7 @@ remember_table(const TkDefinition *d, const JudgedTable *table, const List *fres
 	foreach(each, name != NULL ? table->columns : NIL)
 	{
 		const TkColumnMask *column = (const TkColumnMask *) lfirst(each);
-		bool		is_fresh = tk_has_column(fresh, column->name);
+		bool		is_fresh = fresh != NIL && tk_has_column(fresh, tk_fold_name(column->name));
 
 		/* The cache lacks the entries that this pass has given to a root, so each of its leaves gets its own. */
 		if (!needs_entry(d, table, name, column) && !(is_fresh && list_length(table->names) > 1))

@@ -56,6 +56,7 @@
 #include "server/runtime/process.h"
 #include "server/runtime/shared_topics.h"
 #include "server/table/children.h"
+#include "server/table/column_masks.h"
 #include "server/table/generated_columns.h"
 #include "server/table/identity.h"
 #include "server/table/leaves.h"
@@ -1540,6 +1541,31 @@ forget_names(const TkDefinition *d, const List *columns)
 	SPI_finish();
 }
 
+/* Replaces each name that no column has by the table's columns that it hides: "email" by "Email". */
+static List *
+respell_names(const TkDefinition *d, Oid relid, const List *names)
+{
+	const List *present = tk_find_column_masks(d, relid, tk_load_table_entry(d, relid));
+	List	   *columns = NIL;
+	const ListCell *each;
+	const ListCell *lc;
+
+	foreach(each, names)
+	{
+		List	   *found = NIL;
+
+		foreach(lc, tk_column_by_name(present, lfirst(each))->number == 0 ? present : NIL)
+		{
+			const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
+
+			if (column->origin == TK_BY_NAME && strcmp(tk_fold_name(column->name), tk_fold_name(lfirst(each))) == 0)
+				found = lappend(found, column->name);
+		}
+		columns = list_concat(columns, found != NIL ? found : list_make1(lfirst(each)));
+	}
+	return columns;
+}
+
 /* SQL: kafka.unmask(pipeline name, table regclass, columns text[]) → void */
 Datum
 tk_unmask(PG_FUNCTION_ARGS)
@@ -1555,6 +1581,7 @@ tk_unmask(PG_FUNCTION_ARGS)
 	}
 	tk_check_table(d->name, relid);
 	d = lock_against_ddl(d->name, relid, true);
+	columns = respell_names(d, relid, columns);
 	set_table(d, relid, tk_take_off_masks(d, relid, columns), columns);
 	PG_RETURN_VOID();
 }

@@ -204,6 +204,17 @@ query($node, q(SELECT kafka.set_table('topics_child', 'parent', '{"mask": null}'
 is(query($node, q(SELECT kind FROM kafka.warnings WHERE "table"::text ~ 'child'), database => 'own'),
 	'rows_missing', "set_table() on a parent warns that its child's topic lacks the column");
 
+query($node, <<'SQL', database => 'own');
+SELECT kafka.alter_pipeline('topics_child', '{"generated_columns": false}');
+CREATE TABLE staff (id int PRIMARY KEY, email text, login text GENERATED ALWAYS AS (lower(email)) STORED,
+	twice int GENERATED ALWAYS AS (2 * id) STORED);
+SELECT kafka.add_table('topics_child', 'staff', '{"mask": {"email": "omit"}}');
+CREATE TABLE staff_backup (LIKE staff INCLUDING INDEXES);
+SELECT kafka.add_table('topics_child', 'staff_backup');
+SQL
+is(join(' ', map { sent_as(qw(own staff_backup), $_) } qw(login twice)), 'omit clear',
+	'a generated column of a hidden one has a hidden name, even if no generated column is sent');
+
 #
 # The records, and the ways to reveal a name
 #
@@ -282,6 +293,25 @@ query($node, q(SELECT kafka.unmask('names', 'calls', '{iban}'), kafka.unmask('na
 	ALTER TABLE taxes ADD iban text));
 is(join(' ', map { sent_as('postgres', $_, 'iban') } qw(racing taxes)), 'clear clear', 'a name is revealed everywhere');
 fails_with($node, q(SELECT kafka.unmask('names', NULL, '{iban}')), qr/has no hidden name "iban"/, '... and forgotten');
+
+query($node, <<'SQL');
+CREATE TABLE banks (id int PRIMARY KEY, "PIN" text);
+CREATE TABLE cards (id int PRIMARY KEY, "Pin" text, "pIN" text);
+SELECT kafka.set_table('names', 'cards', '{"mask": {"Pin": "omit"}}');
+SQL
+last_is(<<'SQL', 'imported', { id => 1, SSN => '*' }, 'a hidden name ignores the case of its letters');
+CREATE TABLE imported (id int PRIMARY KEY, "SSN" text, pin text, "PIN" text);
+INSERT INTO imported VALUES (1, 'private', 'private', 'private');
+SQL
+is(kinds_of($node, 'names', 'imported'), 'hidden_name', '... with a warning');
+is(sent_as(qw(postgres banks PIN)) . ' ' . sent_as(qw(postgres cards pIN)), 'clear clear',
+	'... and clear columns stay so');
+query($node, q(SELECT kafka.unmask('names', 'imported', '{PIN, ssn}')));
+is(join(' ', map { sent_as(qw(postgres imported), $_) } qw(pin PIN SSN)), 'omit clear clear',
+	'... unmask() reveals the column of that spelling, or else of another');
+query($node, q(SELECT kafka.unmask('names', 'cards', '{Pin}'), kafka.unmask('names', NULL, '{piN}')));
+is(sent_as(qw(postgres imported pin)) . query($node, q(SELECT count(*) FROM kafka.hidden_name
+	WHERE pipeline = 'names' AND "column" ILIKE 'pin')), 'clear0', '... or the name in each spelling');
 
 my $decisions = q(SELECT "table", "column", sent_as FROM kafka.pipeline_columns ORDER BY "table"::text, 2);
 query($node, 'ALTER TABLE backup RENAME note TO state');

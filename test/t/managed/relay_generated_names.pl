@@ -1,0 +1,39 @@
+# A backup table doesn't reveal a generated column of a hidden one, even if the relay's copy lacks that column.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+my $relay  = new_relay('relay');
+
+sub first_row { return value((consume_until("gn.public.$_[0]", 1))[0]); }
+
+sub back_up
+{
+	return "CREATE TABLE $_[0] (LIKE staff INCLUDING INDEXES); INSERT INTO $_[0] TABLE staff";
+}
+
+query($source, <<'SQL');
+CREATE TABLE staff (id int PRIMARY KEY, email text, twice int GENERATED ALWAYS AS (2 * id) STORED,
+	ruled int GENERATED ALWAYS AS (3 * id) STORED);
+INSERT INTO staff VALUES (1, 'private');
+SQL
+create_relay($relay, 'gn', $source);
+query($relay, q(CALL kafka.create_pipeline('gn', 'kafka', options => '{"include": ".*", "envelope": "plain",
+	"topic_partitions": 1, "column_rules": [{"pattern": "public[.]staff[.](email|ruled)", "mask": "omit"}]}')));
+catch_up($relay);
+
+query($source, q(ALTER TABLE staff ADD login text GENERATED ALWAYS AS (email || 'x') STORED));
+query($source, 'CREATE TABLE later AS TABLE staff; ALTER TABLE later ADD PRIMARY KEY (id)');
+query($source, q(BEGIN; ALTER TABLE staff ADD loud text GENERATED ALWAYS AS (upper(email)) STORED;)
+	  . back_up('at_once') . '; COMMIT');
+query($source, q(CREATE TABLE imported (id int PRIMARY KEY, "Email" text); INSERT INTO imported VALUES (1, 'private')));
+catch_up($relay);
+is_deeply(first_row('later'), { id => 1, twice => 2 }, 'a backup lacks the generated columns that are hidden');
+is_deeply(first_row('at_once'), { id => 1, twice => 2 }, '... also in the transaction that adds one');
+is_deeply(first_row('imported'), { id => 1 }, 'a hidden name ignores the case of its letters');
+
+done_testing();
