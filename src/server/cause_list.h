@@ -257,8 +257,9 @@ CAUSE(PREPARED_UNREADABLE, "prepared_unreadable", "Commit the transactions in pg
 	  "Then " RESUME ".", RESUME_STEP("Commit the transactions in pg_prepared_xacts, or roll them back. Then go on"))
 GAP(KAFKA_DIFFERS, "kafka_differs", "$advice Unless this server is a clone, " ACCEPT " goes on from there" REPAIR,
 	DIVERGED_STEPS)
-GAP(KAFKA_AHEAD, "kafka_ahead", "$advice If this server is to take the old primary's place, " ACCEPT " goes on from "
-	"its promotion" REPAIR, ACCEPT_STEPS("If this server is to take the old primary's place,"))
+GAP(KAFKA_AHEAD, "kafka_ahead", "$advice On a clone, drop the pipeline, or it writes to production's topics. Only if "
+	"the old primary is down for good, " ACCEPT " goes on from this server's promotion" REPAIR,
+	ACCEPT_STEPS("Only if this server is no clone, and the old primary is down for good,"))
 GAP(PROGRESS_UNREADABLE, "progress_unreadable", "Find out who wrote to the progress topic. " ACCEPT " goes on from "
 	"there" REPAIR, ACCEPT_STEPS("Find out who wrote to the progress topic. Then"))
 GAP(MARKERS_LOST, "markers_lost", ACCEPT " goes on from there" REPAIR, ACCEPT_STEPS("To go on,"))
