@@ -93,7 +93,9 @@ SQL
 	is(identity_of('listed'), 'd', 'neither FULL nor an index with other columns is set beside a list');
 	is(identity_of('chosen'), 'd', 'FULL gives way to the option columns');
 	query($node, 'CREATE UNIQUE INDEX ON listed (b); UPDATE listed SET c = 1');
-	is(identity_of('listed'), 'listed_b_idx', 'an index within the list is set');
+
+	# The restarting worker may have locked the table, which leaves the identity to it.
+	comes_to('listed', 'listed_b_idx', 'an index within the list is set');
 	query($node, 'ALTER PUBLICATION theirs ADD TABLE aside.idle (id)');
 	is(identity_of('aside.idle'), 'd', 'FULL gives way to a later list');
 	query($node, 'DELETE FROM aside.idle');

@@ -104,6 +104,6 @@ $node->restart;
 $found = lacks(q('kafka'));
 like($found, qr/^shared_preload_libraries \| missing \| .*\| Add transactional_kafka to shared_preload_libraries/m, 'a server without the library');
 like($found, qr/^wal_level \| missing \| .*\| Set wal_level to logical/m, '… and without logical decoding') if query($node, 'SHOW server_version_num') < 190000;
-like($found, qr/^max_slot_wal_keep_size \| ok/m, '… but it needs no limit for its WAL');
+unlike($found, qr/^max_slot_wal_keep_size/m, '… but it needs no limit for its WAL');
 
 done_testing();
