@@ -98,9 +98,10 @@ def lift_allowed_masks(steps: list[PipelineStep]) -> None:
                 step.session.remember({"masks_to_lift": omit(pending, [step.name])})
 
 
-def apply_settings(session: Session, settings: Settings, permission: Permission) -> None:
+def apply_settings(session: Session, settings: Settings, permission: Permission, recreates: bool) -> None:
+    """The removals are forgotten only at the end, so that a "recreate" that fails can be repeated."""
     session.install_extension()
-    settings, dropped = omit_removed(session, settings)
+    settings, dropped = (settings, []) if recreates else omit_removed(session, settings)
     relay = RelayStep(session, settings)
     relay.check_identity()
     with lend_access(settings) as conninfo:
@@ -143,7 +144,7 @@ def apply_settings(session: Session, settings: Settings, permission: Permission)
     session.remember({"applied_for_start": session.fetch("SELECT extract(epoch FROM pg_postmaster_start_time())::text"),
                       "applied_pipelines": [step.name for step in steps], "refusal": None,
                       "first_pipelines": None, "exclude_of_backlog": None, "masks_to_lift": None,
-                      "dropped_pipelines": dropped or None})
+                      "dropped_pipelines": dropped or None, "removed": None})
 
 
 def lock_settings(session: Session) -> None:
@@ -154,13 +155,13 @@ def lock_settings(session: Session) -> None:
         session.run("SELECT pg_advisory_lock(hashtext('kafka-relay apply'))")
 
 
-def apply(read: Callable[[], Settings], codes: Collection[str] = ()) -> str:
+def apply(read: Callable[[], Settings], codes: Collection[str] = (), recreates: bool = False) -> str:
     """Returns the line that reports the success. Settings that aren't applied make the health check fail."""
     with Session(read_login()) as session:
         lock_settings(session)
         try:
             settings = read()
-            apply_settings(session, settings, Permission(codes, settings.allow))
+            apply_settings(session, settings, Permission(codes, settings.allow), recreates)
             note_applied(settings)
         except Exception as error:
             with suppress(Problem):
@@ -171,7 +172,7 @@ def apply(read: Callable[[], Settings], codes: Collection[str] = ()) -> str:
     return f'kafka-relay: relay "{settings.relay.name}" and its pipelines agree with {settings.origin}'
 
 
-def run_apply(arguments: Namespace) -> None:
+def run_apply(arguments: Namespace, recreates: bool = False) -> None:
     with show_progress("applying the settings"):
-        result = apply(read_settings, arguments.allow)
+        result = apply(read_settings, arguments.allow, recreates)
     print(result)

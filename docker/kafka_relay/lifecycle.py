@@ -173,6 +173,4 @@ def recreate(arguments: Namespace) -> None:
         confirm(["The settings will be applied, and create again:", *shorten(names),
                  "A new pipeline may send all rows of its tables again. It sends no delete of the time in between."],
                 arguments.yes)
-        lock_settings(session)
-        removals.forget_removals(session)
-    run_apply(arguments)
+    run_apply(arguments, recreates=True)

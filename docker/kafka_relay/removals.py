@@ -41,7 +41,3 @@ def note_drop(session: Session, name: str) -> None:
 
 def note_removal(session: Session) -> None:
     session.remember({"removed": True})
-
-
-def forget_removals(session: Session) -> None:
-    session.remember({"removed": None, "dropped_pipelines": None})

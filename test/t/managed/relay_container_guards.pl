@@ -236,6 +236,10 @@ like(run(qw(drop guarded_sql --yes --force --timeout 1)), qr/^0: .*WARNING: +Kaf
 	'--force says what is lost, and drops the pipeline');
 like(run('apply'), qr/^0: WARNING: +pipeline "guarded_sql" was dropped/, 'apply warns of a dropped pipeline');
 is(list_pipelines(), 'guarded', 'apply does not create a dropped pipeline again');
+$container->write_file(edit('{card: omit}', '{card: omit, cart: omit}'));
+like(run(qw(recreate --yes)), qr/^3: .*"cart"/s, 'recreate refuses a mask for a column that does not exist');
+$container->write_file($file);
+like(run('recreate'), qr/^1: .*pipeline "guarded_sql".*Add --yes/s, 'a refused recreate can be repeated');
 
 my (undef, $cleaning) = $container->run_apart([qw(remove --yes)]);
 $source->safe_psql('postgres', $cleaning);
