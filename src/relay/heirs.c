@@ -34,7 +34,7 @@ PG_FUNCTION_INFO_V1(tk_relay_inherit_names);
 PG_FUNCTION_INFO_V1(tk_relay_add_detached);
 PG_FUNCTION_INFO_V1(tk_relay_set_snapshot);
 
-/* The first argument of each function is a pipeline. */
+/* Begins a function whose first argument is a pipeline's id. */
 static const TkDefinition *
 begin_call(FunctionCallInfo fcinfo, Privileged *saved)
 {
@@ -108,29 +108,34 @@ tk_relay_keep_masks(PG_FUNCTION_ARGS)
 }
 
 /*
- * SQL: kafka.relay_inherit_names(pipeline_id integer, entries jsonb[]) returns void
+ * SQL: kafka.relay_inherit_names(pipeline name) returns void
  *
- * The lost pipeline's rows of kafka.hidden_name replace the heir's rows for the same names.  The heir has taken all its
- * tables for ones that are sent already, although some may have come while the relay was lost.
+ * The lost relay's rows of kafka.hidden_name replace this relay's rows for the same pipeline and names.  An heir has
+ * taken all its tables for ones that are sent already, although some may have come while the relay was lost.  If the
+ * pipeline doesn't exist, the rows hold for a later one of that name.
  */
 Datum
 tk_relay_inherit_names(PG_FUNCTION_ARGS)
 {
 	static TkStatement replace = {
-		"WITH lost AS (SELECT h.* FROM pg_catalog.unnest($2) r, "
-		"pg_catalog.jsonb_populate_record(NULL::kafka.hidden_name, r) h), "
+		"WITH lost AS (SELECT h.* FROM kafka.relay_list_lost($1, 'row'), "
+		"pg_catalog.jsonb_populate_record(NULL::kafka.hidden_name, note -> 'row') h "
+		"WHERE is_current AND note ->> 'of' = 'hidden_name'), "
 		"own AS (DELETE FROM kafka.hidden_name WHERE pipeline = $1 AND \"column\" IN (SELECT \"column\" FROM lost)) "
 		"INSERT INTO kafka.hidden_name SELECT $1, \"column\", \"table\", mask FROM lost",
-		2, {NAMEOID, JSONBARRAYOID}, NULL
+		1, {NAMEOID}, NULL
 	};
 	Privileged	saved;
-	const TkDefinition *d = begin_call(fcinfo, &saved);
-	Datum		values[2] = {tk_make_name(d->name), PG_GETARG_DATUM(1)};
+	Datum		name = PG_GETARG_DATUM(0);
 
-	if (tk_execute(&replace, values, NULL, false) > 0)
+	tk_begin_section(&saved);
+	if (tk_execute(&replace, &name, NULL, false) > 0)
 	{
+		const TkDefinition *d = tk_definition_by_name(NameStr(*DatumGetName(name)));
+
 		tk_name_memory_changes();
-		tk_review_pipeline(d);
+		if (d != NULL)
+			tk_review_pipeline(d);
 	}
 	tk_end_section(&saved);
 	PG_RETURN_VOID();

@@ -35,6 +35,7 @@ BEGIN
 	END IF;
 	PERFORM kafka.alter_pipeline(p.name, '{}') FROM kafka.pipeline p WHERE p.name = pipeline;
 	IF NOT FOUND THEN
+		PERFORM kafka.relay_inherit_names(name) FROM kafka.relay_heir WHERE name = pipeline AND pipeline_id IS NULL;
 		DELETE FROM kafka.relay_heir WHERE name = pipeline;
 	END IF;
 END $$;

@@ -57,9 +57,9 @@ CREATE FUNCTION kafka.relay_keep_masks(pipeline_id integer, root regclass, masks
 AS 'MODULE_PATHNAME', 'tk_relay_keep_masks' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_keep_masks(integer, regclass, jsonb) IS 'internal: marks masks as kept ones';
 
-CREATE FUNCTION kafka.relay_inherit_names(pipeline_id integer, entries jsonb[]) RETURNS void
+CREATE FUNCTION kafka.relay_inherit_names(pipeline name) RETURNS void
 AS 'MODULE_PATHNAME', 'tk_relay_inherit_names' LANGUAGE C STRICT;
-COMMENT ON FUNCTION kafka.relay_inherit_names(integer, jsonb[]) IS 'internal: gives an heir the hidden names';
+COMMENT ON FUNCTION kafka.relay_inherit_names(name) IS 'internal: restores the hidden names of a lost relay';
 
 CREATE FUNCTION kafka.relay_add_detached(pipeline_id integer, copy regclass) RETURNS void
 AS 'MODULE_PATHNAME', 'tk_relay_add_detached' LANGUAGE C STRICT;

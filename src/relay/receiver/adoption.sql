@@ -105,6 +105,11 @@ BEGIN
 			USING DETAIL = 'The first new pipeline sends all that the slot has, and hides only what its options say.',
 			HINT = 'Give that pipeline all masks and filters, also for the columns that were renamed.';
 	END IF;
+
+	-- An heir gets its hidden names when it is created.  Those of other pipelines, such as dropped ones, return here.
+	PERFORM kafka.relay_inherit_names(pipeline) FROM (
+		SELECT (note ->> 'pipeline')::name FROM kafka.relay_lost_note WHERE is_current AND note ->> 'of' = 'hidden_name'
+		EXCEPT SELECT name FROM kafka.relay_heir) unawaited (pipeline);
 	IF confirmed = described THEN
 		RAISE WARNING 'the source lacks the slot of the lost relay, so the stream begins now'
 			USING DETAIL = 'The source may be a clone, so each pipeline waits for your decision.';

@@ -212,8 +212,7 @@ BEGIN
 		RAISE 'permission denied to continue pipeline "%" of the lost relay', p.name
 			USING ERRCODE = 'insufficient_privilege', HINT = 'Create it as a superuser, or as a member of kafka_relay.';
 	END IF;
-	PERFORM kafka.relay_inherit_names(id, ARRAY(SELECT note -> 'row' FROM kafka.relay_list_lost(p.name, 'row')
-		WHERE is_current AND note ->> 'of' = 'hidden_name'));
+	PERFORM kafka.relay_inherit_names(p.name);
 	PERFORM kafka.relay_inherit_masks(p);
 	UPDATE kafka.pipeline SET options = jsonb_build_object('continue_source', lost -> 'continue_source') || options
 	WHERE pipeline_id = id AND lost ? 'continue_source';

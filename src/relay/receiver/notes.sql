@@ -241,6 +241,7 @@ COMMENT ON FUNCTION kafka.relay_note_topics(integer) IS 'internal: the notes on 
 
 -- Returns all notes of this relay.  A pipeline that has sent nothing gets none, because a successor has nothing to
 -- continue.  That is one which has never started, or which still waits for the offset of a Debezium connector.
+-- Hidden names are the exception.  They get notes even if their pipeline is dropped, because its topics stay.
 CREATE FUNCTION kafka.relay_list_notes() RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 	SELECT jsonb_build_object('is', 'relay', 'history', heartbeat -> 'proven', 'confirm', confirm, 'store', store,
@@ -252,6 +253,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 		jsonb_strip_nulls(jsonb_build_object('labels', description -> 'labels', 'columns', description -> 'columns')))
 	FROM kafka.relay_type WHERE description ?| '{labels, columns}'
 	UNION ALL
+	SELECT jsonb_build_object('is', 'row', 'of', 'hidden_name', 'pipeline', pipeline, 'row', to_jsonb(h) - 'pipeline')
+	FROM kafka.hidden_name h
+	UNION ALL
 	SELECT note || jsonb_build_object('pipeline', p.name)
 	FROM kafka.pipeline p JOIN kafka.pipeline_state s USING (pipeline_id), LATERAL (
 		SELECT jsonb_strip_nulls(jsonb_build_object('is', 'pipeline', 'progress_topic', s.progress_topic,
@@ -262,8 +266,6 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 			'source_defaults', nullif(coalesce((p.options ->> 'source_defaults')::boolean, true), false)))
 		UNION ALL SELECT kafka.relay_note_tables(p)
 		UNION ALL SELECT kafka.relay_note_copies(p)
-		UNION ALL SELECT jsonb_build_object('is', 'row', 'of', 'hidden_name', 'row', to_jsonb(h) - 'pipeline')
-			FROM kafka.hidden_name h WHERE pipeline = p.name
 		UNION ALL SELECT kafka.relay_note_topics(p.pipeline_id)) n (note)
 	WHERE s.started AND NOT p.dropping
 		AND p.pipeline_id NOT IN (SELECT pipeline_id FROM kafka.takeover WHERE start_lsn = '0/0')
