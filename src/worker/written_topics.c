@@ -9,12 +9,17 @@
 #include "utils/array.h"
 #include "utils/builtins.h"
 
+#include "kafka/client/kafka_consumer.h"
 #include "protocol/markers.h"
 #include "protocol/outside.h"
 #include "server/catalog/kept_keys.h"
 #include "server/catalog/statement.h"
 #include "worker/topic_ids.h"
 #include "worker/used_topics.h"
+
+/* How long a checkpoint waits for the proofs that its new topics had no committed records */
+#define PROOF_MS 10000
+#define CLOSE_MS 1000
 
 void
 tk_catalog_topics(const char ***topics, int *n, int64_t *checkpoint_id)
@@ -56,6 +61,53 @@ change_topics(TkStatement *statement, const char *const *topics, int n, int64_t 
 	tk_store_topic_ids();
 }
 
+/*
+ * Had the topic a committed record before this process has admitted it?  Offsets alone don't tell, because an earlier
+ * worker may have left aborted records.  The answer is yes if Kafka has removed records, refuses to show them, or is
+ * too slow.  *consumer is created when it is needed.
+ */
+static bool
+had_records(const char *topic, TkConsumer **consumer, int64 deadline_us)
+{
+	const int64_t *offsets;
+	int			n = tk_markers_first_offsets(topic, &offsets);
+	TkOffsetRange *ranges;
+	TkKafkaWait wait = {0, tk_is_interrupted};
+	const TkConsumed *record = NULL;
+	TkKafkaError error;
+	bool		used = false;
+
+	for (int i = 0; i < n; i++)
+		used |= offsets[i] > 0;
+	if (!used || tk_now_us() >= deadline_us)
+		return used;
+	if (*consumer == NULL && (*consumer = tk_consumer_create(tk_pipeline->conf, false, &error)) == NULL)
+		return true;
+	ranges = palloc0((size_t) n * sizeof(TkOffsetRange));
+	for (int i = 0; i < n; i++)
+		ranges[i].end = offsets[i];
+	wait.timeout_ms = (int) tk_ms_until(deadline_us);
+	used = !tk_consumer_begin(*consumer, topic, ranges, n, &error) ||
+		tk_consumer_next(*consumer, &wait, &record, &error) != TK_KAFKA_OK || record != NULL;
+	pfree(ranges);
+	tk_count_step();
+	return used;
+}
+
+/* Returns had_records() of each topic. */
+static bool *
+find_used_topics(const char *const *topics, int n)
+{
+	bool	   *used = MemoryContextAlloc(tk_pipeline->context, (size_t) n * sizeof(bool));
+	TkConsumer *consumer = NULL;
+	int64		deadline_us = tk_deadline_in(PROOF_MS);
+
+	for (int i = 0; i < n; i++)
+		used[i] = had_records(topics[i], &consumer, deadline_us);
+	(void) tk_consumer_destroy(consumer, CLOSE_MS);
+	return used;
+}
+
 /* The option auto_repair deletes no key whose last record is before these offsets (verify/protected_keys.c). */
 static void
 store_first_offsets(const char *topic)
@@ -68,15 +120,9 @@ store_first_offsets(const char *topic)
 	int			n = tk_markers_first_offsets(topic, &offsets);
 	Datum	   *elements = palloc(((size_t) n + 1) * sizeof(Datum));
 	Datum		values[3] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), CStringGetTextDatum(topic)};
-	bool		used = false;
 
 	for (int i = 0; i < n; i++)
-	{
 		elements[i] = Int64GetDatum(offsets[i]);
-		used |= offsets[i] > 0;
-	}
-	if (!used)
-		return;
 	values[2] = PointerGetDatum(construct_array(elements, n, INT8OID, sizeof(int64), FLOAT8PASSBYVAL, TYPALIGN_DOUBLE));
 	(void) tk_execute(&update, values, NULL, false);
 }
@@ -88,13 +134,18 @@ tk_catalog_store_topics(const char *const *topics, int n, int64_t checkpoint_id)
 		"INSERT INTO kafka.written_topic (pipeline_id, topic, checkpoint_id) SELECT $1, pg_catalog.unnest($2), $3 "
 		"ON CONFLICT (pipeline_id, topic) DO UPDATE SET checkpoint_id = $3", 3, {INT4OID, TEXTARRAYOID, INT8OID}, NULL
 	};
+	bool	   *used = find_used_topics(topics, n);
 
 	tk_look_for_records_before_restore(topics, n);
 	tk_learn_topic_ids(topics, n);
 	tk_transaction_begin();
 	change_topics(&insert, topics, n, checkpoint_id);
 	for (int i = 0; i < n; i++)
-		store_first_offsets(topics[i]);
+	{
+		if (used[i])
+			store_first_offsets(topics[i]);
+	}
+	pfree(used);
 	return tk_catalog_commit();
 }
 

@@ -77,8 +77,21 @@ my %obstacles = (
 	gw_expires => [ qr/records of its topic expire/, {} ]);
 
 create_topic('gw_expires.public.gw_expires', { 'cleanup.policy' => 'compact,delete', 'retention.ms' => 86400000 });
+
+# The topic of gw_paused begins with aborted records of its own. They are no keys from before the pipeline.
+run('CREATE TABLE gw_paused (id int PRIMARY KEY, n int)');
+create_pipeline($node, 'gw_paused', tables => ['gw_paused'], options => { topic_partitions => 1 });
+settle($node, 'gw_paused');
+set_failpoint($node, 'after-flush:error');
+run('INSERT INTO gw_paused VALUES (1, 0), (2, 0), (3, 0)');
+wait_until { logged($node, qr/fail-point "after-flush"/) } 'the first records to be aborted';
+set_failpoint($node, '');
+settle($node, 'gw_paused');
+cmp_ok((consume('gw_paused.public.gw_paused'))[0]{offset}, '>', 0, 'a topic begins with aborted records');
+is(run(q{SELECT first_offsets IS NULL FROM kafka.written_topic WHERE topic = 'gw_paused.public.gw_paused'}), 't',
+	'... which count as no earlier keys');
+
 make_pipeline($_, $obstacles{$_}[1]) foreach sort keys %obstacles;
-make_pipeline('gw_paused');
 run(q{CREATE TABLE gw_events (id uuid PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload jsonb);
 	CREATE TABLE gw_log (n int); ALTER TABLE gw_log REPLICA IDENTITY FULL;
 	CREATE TABLE gw_still (id int PRIMARY KEY); CREATE TABLE gw_unsent (n int)});

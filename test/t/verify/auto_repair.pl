@@ -300,10 +300,10 @@ SQL
 	wait_until { logged($node, qr/fail-point "after-flush"/) } 'the first record of a topic to be aborted';
 	set_failpoint($node, '');
 	settle($node, 'auto');
-	is(query($node, q(SELECT first_offsets[1] > 0 FROM kafka.written_topic WHERE topic = 'auto.aside.aborted')), 't',
-		'a new topic begins with aborted records');
+	is(query($node, q(SELECT first_offsets IS NULL FROM kafka.written_topic WHERE topic = 'auto.aside.aborted')), 't',
+		'aborted records are no keys from before the pipeline');
 	query($node, 'TRUNCATE aside.aborted');
-	warnings_become($node, '', '... and is repaired all the same');
+	warnings_become($node, '', '... so the topic is repaired');
 	is(scalar(grep { !defined $_->{payload} } consume('auto.aside.aborted')), 1, '... by a delete');
 	query($node, q(SELECT kafka.remove_table('auto', 'aside.aborted'), kafka.dismiss_warnings('auto')));
 };
