@@ -237,6 +237,8 @@ tk_detach_worker(TkPipelineEntry *entry, bool orderly, bool state_told)
 		tk_note_state(entry, TK_STATE_STOPPED, NULL, TK_NO_CAUSE);
 	else if (entry->wanted && !state_told && orderly)
 		tk_note_state(entry, TK_STATE_STARTING, NULL, TK_NO_CAUSE);
+	else if (entry->wanted && !state_told && entry->wal_room.is_ordered && entry->why.cause != TK_BECAUSE_NOTHING)
+		tk_move_state(entry, TK_STATE_RETRYING);	/* it makes way for a shedder, and its trouble is the cause */
 	else if (entry->wanted && !state_told)
 		tk_note_state(entry, TK_STATE_RETRYING, "its process was ended; see the server's log",
 					  TK_BECAUSE(SERVER_ERROR));

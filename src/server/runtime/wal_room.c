@@ -13,6 +13,10 @@
  * first finds out how far it could move the slot, and offers that "reach".  For the disk it then moves no further than
  * all other pipelines have offered.  So of two pipelines that keep the same WAL, neither loses changes if the other
  * one can't give way.
+ *
+ * A pipeline that may be about to send its WAL gets a "respite" first.  That is one that has just committed a
+ * checkpoint, or whose WAL other pipelines have kept until just now, as when Kafka is back.  The respite ends early if
+ * the room shrinks.
  */
 #include "postgres.h"
 
@@ -46,6 +50,10 @@
 #define HINDERED_MS TK_PAUSE(10000)
 #define HINDERED_WORKER_MS 60000
 
+/* How long a respite lasts after a checkpoint, and after others have kept the WAL.  The latter outlasts a back-off. */
+#define SENDING_RESPITE_MS TK_PAUSE(30000)
+#define HELD_RESPITE_MS 45000
+
 /* A lower max_slot_wal_keep_size leaves no time to give way, because slots move by whole segments. */
 #define LEAST_KEPT_SEGMENTS 3
 
@@ -53,8 +61,38 @@
 typedef struct Disk
 {
 	int64		room;			/* bytes until the reserve begins; negative within it */
+	int64		reserve;
 	XLogRecPtr	goal;			/* Invalid: there is room enough */
 } Disk;
+
+/* What the launcher remembers of a pipeline, to decide on its respite */
+typedef struct Respite
+{
+	uint64		checkpoint_id;	/* at the last look */
+	int64		reserve;		/* likewise, of the limit that left the least room */
+	int64		until_us;
+	int64		least_bytes;	/* it ends when TkWalRoom.bytes falls to this */
+	bool		lasts;
+} Respite;
+
+/* Which of the pipelines that have yet to make their offer count as giving way */
+typedef enum Hope
+{
+	HOPE_NONE,
+	HOPE_NOW,					/* those without a respite */
+	HOPE_LATER					/* all */
+} Hope;
+
+/* Only for the launcher */
+static Respite *
+get_respite(const TkPipelineEntry *entry)
+{
+	static Respite *respites = NULL;
+
+	if (respites == NULL)
+		respites = MemoryContextAllocZero(TopMemoryContext, tk_shared->nentries * sizeof(Respite));
+	return &respites[tk_entry_index(entry)];
+}
 
 XLogRecPtr
 tk_segment_start(XLogRecPtr position)
@@ -143,7 +181,7 @@ find_foreign_hold(XLogRecPtr end)
 static Disk
 measure_disk(XLogRecPtr end)
 {
-	Disk		disk = {NO_LIMIT, InvalidXLogRecPtr};
+	Disk		disk = {NO_LIMIT, 0, InvalidXLogRecPtr};
 	struct statvfs space;
 	XLogRecPtr	first = tk_segment_start(end);
 	XLogRecPtr	last = end;
@@ -153,6 +191,7 @@ measure_disk(XLogRecPtr end)
 	if (statvfs(XLOGDIR, &space) != 0 || space.f_blocks == 0)
 		return disk;
 	reserve = choose_reserve((int64) ((uint64) space.f_blocks * space.f_frsize / 3));
+	disk.reserve = reserve;
 	disk.room = (int64) ((uint64) space.f_bavail * space.f_frsize) - reserve;
 	if (disk.room > reserve)
 		return disk;
@@ -174,13 +213,14 @@ measure_disk(XLogRecPtr end)
 
 /* Returns the room under max_slot_wal_keep_size for a slot that begins at "start", and sets *goal if there is none. */
 static int64
-measure_limit(XLogRecPtr start, XLogRecPtr end, XLogRecPtr *goal)
+measure_limit(XLogRecPtr start, XLogRecPtr end, XLogRecPtr *goal, int64 *its_reserve)
 {
 	int64		limit = (int64) tk_segment_start(Max(max_slot_wal_keep_size_mb, wal_keep_size_mb) * MEGABYTE);
 	int64		reserve = choose_reserve(limit / 4);
 	int64		room = limit - reserve - (int64) (end - tk_segment_start(start));
 
 	*goal = InvalidXLogRecPtr;
+	*its_reserve = reserve;
 	if (max_slot_wal_keep_size_mb < 0 || limit < LEAST_KEPT_SEGMENTS * (int64) wal_segment_size)
 		return NO_LIMIT;
 	if (room < 0)
@@ -213,18 +253,16 @@ is_shedder_due(const TkPipelineEntry *entry, int64 now)
 	return now >= room->shed_us + pause_ms * 1000;
 }
 
-/*
- * Returns the part of the disk's goal that the other pipelines leave free.  With "hopeful", one that has yet to make
- * its offer counts as giving way.  The caller holds the lock.
- */
+/* Returns the part of the disk's goal that the other pipelines leave free.  The caller holds the lock. */
 static XLogRecPtr
-limit_by_others(const TkPipelineEntry *own, XLogRecPtr goal, bool hopeful)
+limit_by_others(const TkPipelineEntry *own, XLogRecPtr goal, Hope hope)
 {
 	XLogRecPtr	limit = goal;
 
 	tk_foreach_entry(entry, InvalidOid)
 	{
 		const TkWalRoom *room = &entry->wal_room;
+		bool		hopeful = hope == HOPE_LATER || (hope == HOPE_NOW && !get_respite(entry)->lasts);
 
 		if (entry != own && !XLogRecPtrIsInvalid(room->start) &&
 			!(hopeful && room->obstacle[0] == '\0' && may_reach(entry, goal)))
@@ -233,17 +271,18 @@ limit_by_others(const TkPipelineEntry *own, XLogRecPtr goal, bool hopeful)
 	return limit;
 }
 
-/* The caller holds the lock. */
-static void
+/* Returns the reserve of the limit that leaves the least room.  The caller holds the lock. */
+static int64
 measure_entry(TkPipelineEntry *entry, const Disk *disk, XLogRecPtr end)
 {
 	TkWalRoom  *room = &entry->wal_room;
 	int64		bytes;
+	int64		reserve;
 
 	room->start = entry->gone ? InvalidXLogRecPtr : find_slot_start(entry);
 	room->start = Min(room->start, end);
 	room->disk_goal = disk->goal;
-	bytes = measure_limit(room->start, end, &room->limit_goal);
+	bytes = measure_limit(room->start, end, &room->limit_goal, &reserve);
 	room->bytes = Min(bytes, disk->room);
 	room->is_measured = !XLogRecPtrIsInvalid(room->start) && room->bytes != NO_LIMIT;
 
@@ -255,6 +294,34 @@ measure_entry(TkPipelineEntry *entry, const Disk *disk, XLogRecPtr end)
 		room->obstacle[0] = '\0';
 	}
 	room->generation = entry->generation;
+	return bytes < disk->room ? reserve : disk->reserve;
+}
+
+/*
+ * A respite may use a quarter of the reserve that was left when the pipeline's turn came, and never the reserve's last
+ * quarter.  The caller holds the lock.
+ */
+static void
+judge_respite(TkPipelineEntry *entry, int64 now)
+{
+	const TkWalRoom *room = &entry->wal_room;
+	Respite    *respite = get_respite(entry);
+	uint64		checkpoint_id = pg_atomic_read_u64(&entry->checkpoint_id);
+	XLogRecPtr	goal = limit_by_others(entry, room->disk_goal, HOPE_LATER);
+
+	if (checkpoint_id > respite->checkpoint_id)
+		respite->until_us = Max(respite->until_us, now + SENDING_RESPITE_MS * INT64CONST(1000));
+	respite->checkpoint_id = checkpoint_id;
+	if (!room->is_measured || room->start >= Max(goal, room->limit_goal))
+	{
+		int64		left = respite->reserve + Min(room->bytes, 0);
+
+		respite->least_bytes = Max(left - left / 4, respite->reserve / 4) - respite->reserve;
+		if (room->is_measured && room->start < room->disk_goal)
+			respite->until_us = now + HELD_RESPITE_MS * INT64CONST(1000);
+	}
+	respite->lasts = entry->wanted && !tk_state_is_sticky(entry->state) && now < respite->until_us &&
+		room->bytes > respite->least_bytes;
 }
 
 /* Returns the worker that must end first, or 0.  The caller holds the lock. */
@@ -262,12 +329,12 @@ static pid_t
 order_shedder(TkPipelineEntry *entry, int64 now)
 {
 	TkWalRoom  *room = &entry->wal_room;
-	XLogRecPtr	goal = limit_by_others(entry, room->disk_goal, true);
+	XLogRecPtr	goal = limit_by_others(entry, room->disk_goal, HOPE_NOW);
 	bool		was_ordered = room->is_ordered;
 
 	goal = Max(goal, room->limit_goal);
 	room->is_ordered = room->is_measured && room->start < goal &&
-		(was_ordered || (may_reach(entry, goal) && is_shedder_due(entry, now)));
+		(was_ordered || (!get_respite(entry)->lasts && may_reach(entry, goal) && is_shedder_due(entry, now)));
 	return room->is_ordered && !was_ordered ? entry->pid : 0;
 }
 
@@ -303,7 +370,9 @@ look_at_entries(int64 now)
 
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	tk_foreach_entry(entry, InvalidOid)
-		measure_entry(entry, &disk, end);
+		get_respite(entry)->reserve = measure_entry(entry, &disk, end);
+	tk_foreach_entry(entry, InvalidOid)
+		judge_respite(entry, now);
 	LWLockRelease(tk_shared->lock);
 	tk_foreach_entry(entry, InvalidOid)
 	{
@@ -384,7 +453,7 @@ tk_offer_wal(TkPipelineEntry *entry, XLogRecPtr reach, const char *obstacle)
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	room->reach = reach;
 	tk_copy_text(room->obstacle, sizeof(room->obstacle), obstacle != NULL ? obstacle : "");
-	goal = limit_by_others(entry, room->disk_goal, false);
+	goal = limit_by_others(entry, room->disk_goal, HOPE_NONE);
 	goal = Max(goal, room->limit_goal);
 	LWLockRelease(tk_shared->lock);
 	if (is_news)

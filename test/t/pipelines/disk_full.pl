@@ -192,6 +192,24 @@ sub await_room
 	return;
 }
 
+sub use_brokers { return on_tight(qq{ALTER SERVER kafka OPTIONS (SET "bootstrap.servers" '$_[0]')}); }
+
+sub lose_kafka
+{
+	use_brokers('127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port());
+	wait_for_state($tight, $_, 'retrying') foreach @names;
+	return;
+}
+
+sub use_up_room
+{
+	write_segments($tight, 16);
+	fill();
+	truncate "$disk/filler", (-s "$disk/filler") - 12 * 1024 * 1024 or die "filler: $!";
+	wait_until { on_tight('SELECT max(wal_room_bytes) FROM kafka.metrics') eq '0' } 'the end of the room';
+	return;
+}
+
 move_to_disk($tight, 'pg_wal');
 $tight->start;
 create_server($tight);
@@ -200,25 +218,42 @@ foreach my $name (@names)
 	on_tight("CREATE TABLE $name (id int PRIMARY KEY, n int); INSERT INTO $name VALUES (1, 0), (2, 0)");
 	create_pipeline($tight, $name, tables => [$name]);
 }
-on_tight(q{ALTER SERVER kafka OPTIONS (SET "bootstrap.servers" '127.0.0.1:} . PostgreSQL::Test::Cluster::get_free_port() . "')");
-wait_for_state($tight, $_, 'retrying') foreach @names;
-on_tight(q{SELECT pg_create_physical_replication_slot('foreign_slot', true);
-	SELECT kafka.alter_pipeline('tight_b', '{"auto_repair": "rows"}')});
+settle($tight, $_) foreach @names;
+on_tight(q{SELECT kafka.alter_pipeline('tight_b', '{"auto_repair": "rows"}')});
+
+# Kafka comes back while tight_b keeps the WAL of both, and the WAL doesn't grow.
+lose_kafka();
+on_tight("INSERT INTO $_ VALUES (9, 0); DELETE FROM $_ WHERE id = 9") foreach reverse @names;
+use_up_room();
+wait_until { metric($tight, 'tight_b', 'wal_obstacle') } 'an obstacle';
+use_brokers(broker());
+settle($tight, $_) foreach @names;
+is(count_lost() . ' ' . join('', values_of('op', grep { defined $_->{payload} } consume('tight_a.public.tight_a'))),
+	'0 rrcd', 'when Kafka is back, a pipeline sends the WAL that it has kept, although the room is used up');
+make_room();
+wait_until {
+	write_segments($tight, 1);
+	settle($tight, $_) foreach @names;
+	on_tight('SELECT max(retained_wal_bytes) < 4 * 2 ^ 20 FROM kafka.metrics') eq 't'
+} 'the pipelines to release their WAL';
+
+lose_kafka();
+$offset = -s $tight->logfile;
+on_tight(q{SELECT pg_create_physical_replication_slot('foreign_slot', true)});
 on_tight("INSERT INTO $_ VALUES (3, 0); UPDATE $_ SET n = 1; DELETE FROM $_ WHERE id = 1") foreach @names;
-write_segments($tight, 16);
-fill();
-truncate "$disk/filler", (-s "$disk/filler") - 12 * 1024 * 1024 or die "filler: $!";
-wait_until { on_tight('SELECT max(wal_room_bytes) FROM kafka.metrics') eq '0' } 'the end of the room';
-is(count_lost() . logged($tight, qr/has no more room/), '00', 'no pipeline gives way while another slot keeps the same WAL');
+use_up_room();
+is(count_lost() . logged($tight, qr/has no more room/, $offset), '00', 'no pipeline gives way while another slot keeps the same WAL');
 on_tight(q{SELECT pg_drop_replication_slot('foreign_slot')});
 like(wait_until(sub { metric($tight, 'tight_b', 'wal_obstacle') }, 'an obstacle'), qr/auto_repair/, 'one pipeline keeps its WAL');
 is(count_lost(), 0, '... so the other one loses nothing in vain');
 on_tight(q{SELECT kafka.alter_pipeline('tight_b', '{"auto_repair": "all"}')});
+write_segments($tight, 4);
 await_room();
 write_segments($tight, 30, \&await_room);
 is(logged($tight, qr/PANIC/) . count_lost(), '02', 'both give way, and the server takes more WAL than its disk has room for');
+unlike(pipeline_field($tight, 'tight_a', 'reason'), qr/process was ended/, '... which hides no reason');
 make_room();
-on_tight(q{ALTER SERVER kafka OPTIONS (SET "bootstrap.servers" '} . broker() . "')");
+use_brokers(broker());
 foreach my $name (@names)
 {
 	await_repair($tight, $name);
