@@ -121,7 +121,9 @@ tk_relay_inherit_names(PG_FUNCTION_ARGS)
 		"WITH lost AS (SELECT h.* FROM kafka.relay_list_lost($1, 'row'), "
 		"pg_catalog.jsonb_populate_record(NULL::kafka.hidden_name, note -> 'row') h "
 		"WHERE is_current AND note ->> 'of' = 'hidden_name'), "
-		"own AS (DELETE FROM kafka.hidden_name WHERE pipeline = $1 AND \"column\" IN (SELECT \"column\" FROM lost)) "
+		"own AS (DELETE FROM kafka.hidden_name WHERE pipeline = $1 "
+		"AND pg_catalog.lower(\"column\" COLLATE pg_catalog.\"C\") "
+		"IN (SELECT pg_catalog.lower(\"column\" COLLATE pg_catalog.\"C\") FROM lost)) "
 		"INSERT INTO kafka.hidden_name SELECT $1, \"column\", \"table\", mask FROM lost",
 		1, {NAMEOID}, NULL
 	};
