@@ -53,6 +53,9 @@ SELECT DISTINCT ON (p.name, w."table", kind) p.name AS pipeline, w."table"::bigi
     EXISTS (SELECT FROM pg_foreign_table WHERE ftrelid = member) AS is_foreign,
     EXISTS (SELECT FROM kafka.copy_request r
         WHERE (r.pipeline_id, r."table", r.kind) = (w.pipeline_id, member, 'topic')) AS lacks_topic,
+    CASE kind WHEN 'hidden_name' THEN ARRAY(SELECT "column" FROM kafka.column_event e
+            WHERE (e.pipeline_id, e."table", event) = (w.pipeline_id, w."table", 'warned_of_name') ORDER BY 1)
+        ELSE ARRAY(SELECT key FROM jsonb_each(t.kept_hidden) WHERE value = 'true' ORDER BY 1) END AS kept_columns,
     w.traits & 10 IS NOT DISTINCT FROM 2 AS lacks_column -- TK_TRAIT_OF_COLUMN without TK_TRAIT_QUOTES_RULE
 FROM kafka.warning w JOIN kafka.pipeline p USING (pipeline_id)
     LEFT JOIN kafka.pipeline_table t ON (t.pipeline_id, t."table"::oid) = (w.pipeline_id, w."table")

@@ -36,6 +36,7 @@ class Warned:
     is_foreign: bool = False  # the member that has caused the warning
     lacks_topic: bool = False  # the table is new, and waits for a topic that Kafka refuses
     lacks_column: bool = False  # the table is sent without a column that the relay doesn't get
+    kept_columns: list[str] = field(default_factory=list)  # those that kept_hidden or hidden_name is about
     hidden_key: dict[str, str] = field(default_factory=dict)  # each such column, with the option that hides it
 
     @property
@@ -185,8 +186,9 @@ def remove_clear_values(w: Warned) -> list[Step]:
 
 
 def keep_hidden(w: Warned) -> list[Step]:
+    columns = ", ".join(map(quote_literal, w.kept_columns or ["<column>"]))
     return [w.dismiss("If the values are to stay hidden"),
-            w.call("Otherwise reveal them", "unmask", "ARRAY['<column>']")]
+            w.call("Otherwise reveal them", "unmask", f"ARRAY[{columns}]")]
 
 
 def stop_expiry(w: Warned) -> list[Step]:
