@@ -86,16 +86,14 @@ BEGIN;
 CREATE TABLE listed (a int NOT NULL UNIQUE, b int NOT NULL, c int);
 CREATE PUBLICATION theirs FOR TABLE listed (b, c) WITH (publish = 'insert');
 COMMIT;
-CREATE TABLE chosen (a int, b int);
+CREATE TABLE chosen (a int, unchosen int);
 SELECT kafka.set_table('set_identities', 'chosen', '{"columns": ["a"]}');
 UPDATE listed SET c = 1; UPDATE chosen SET a = 1;
 SQL
 	is(identity_of('listed'), 'd', 'neither FULL nor an index with other columns is set beside a list');
 	is(identity_of('chosen'), 'd', 'FULL gives way to the option columns');
 	query($node, 'CREATE UNIQUE INDEX ON listed (b); UPDATE listed SET c = 1');
-
-	# The restarting worker may have locked the table, which leaves the identity to it.
-	comes_to('listed', 'listed_b_idx', 'an index within the list is set');
+	is(identity_of('listed'), 'listed_b_idx', 'an index within the list is set');
 	query($node, 'ALTER PUBLICATION theirs ADD TABLE aside.idle (id)');
 	is(identity_of('aside.idle'), 'd', 'FULL gives way to a later list');
 	query($node, 'DELETE FROM aside.idle');
