@@ -608,10 +608,12 @@ tk_stats_repetition(void)
 	LWLockRelease(&mine->lock);
 }
 
+/* A sentry waits for Kafka too, and has no statistics. */
 void
 tk_stats_queued(long records)
 {
-	pg_atomic_write_u64(&mine->queued, (uint64) records);
+	if (mine != NULL)
+		pg_atomic_write_u64(&mine->queued, (uint64) records);
 }
 
 /* Returns the wait event for a kind of wait.  Since version 17 each but TK_WAIT_NOTHING has a name. */

@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Hints qw(follow_warning_hint);
 use Scenario qw(hold_at terminate_and_set_failpoint);
 use Test::More;
 use TransactionalKafka;
@@ -151,7 +152,7 @@ is_restored('gw_paused', 'after resume() the topic has the rows of the table, an
 is(join(' ', map { $_->[1] } grep { ($_->[0] // 0) == $next } map { [ values_of('after.id', $_), values_of('after.n', $_) ] }
 	grep { defined $_->{payload} } consume('gw_paused.public.gw_paused')), '0 1 2', '... and each version of a later row');
 like(run('SELECT kind, reason FROM kafka.warnings'), qr/^versions_lost\|.* from \d{4}-.* to \d{4}-[^\n]*$/, 'one warning lasts');
-run(run(q{SELECT substring(hint FROM 'SELECT kafka.dismiss.*[)]') FROM kafka.warnings}));
+follow_warning_hint($node, 'gw_paused', 'versions_lost', [qr/dismiss_warnings/]);
 wait_until { metric($node, 'gw_paused', 'versions_lost_since') eq '' } 'the end of the alert';
 is(warned('gw_paused'), '', '... until its hint is followed');
 

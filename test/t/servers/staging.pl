@@ -6,6 +6,7 @@ use warnings;
 
 use Clones qw(copy_disk move_data_directory await_sentry count_sentries $REAL_PROBES);
 use IPC::Run ();
+use Proxy ();
 use Test::More;
 use TransactionalKafka;
 
@@ -65,8 +66,18 @@ subtest 'a dump, while production runs and while it is paused' => sub {
 
 subtest 'a disk snapshot of the paused production' => sub {
 	my $staging = copy_disk($production, 'from_disk');
+	my $connect = sub { query($staging, qq[ALTER SERVER kafka OPTIONS (SET "bootstrap.servers" '$_[0]')]) };
 
+	# At first its probes don't reach Kafka.
+	$staging->append_conf('postgresql.auto.conf', 'transactional_kafka.mode = off');
 	$staging->start;
+	$connect->(Proxy::free_port());
+	query($staging, 'ALTER SYSTEM RESET transactional_kafka.mode');
+	$staging->restart;
+	wait_until { logged($staging, qr/pipeline "staged" (has no answer from Kafka|can't answer copies)/) }
+	'the silence of Kafka';
+	is(state($staging, 'staged'), 'stopped', 'a copy without Kafka stays paused');
+	$connect->(broker());
 	is_stopped($staging, 'staged', 'fenced', $answered);
 	query($staging, 'INSERT INTO staged VALUES (1000000)');
 	resume_stops($staging, 'staged', 'fenced', $answered);

@@ -35,7 +35,6 @@ my %elsewhere = (
 	map { ($_ => 'security/column_rules.pl') } qw(kept_hidden sent_otherwise));
 $elsewhere{hidden_name} = 'security/hidden_names.pl';
 $elsewhere{late_mask}   = 'security/late_masks.pl';
-$elsewhere{versions_lost} = 'pipelines/giving_way.pl';
 
 my ($pipeline, %in);    # the pipeline in work, and its database
 
