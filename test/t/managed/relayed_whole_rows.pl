@@ -138,7 +138,10 @@ foreach my $case (
 	[ '{"generated_columns": false}', '' ],
 	[ '{"generated_columns": null}',  '"d"' ],
 	[ '{"column_rules": [{"pattern": ".*[.](email|d)", "mask": "omit"}]}', '' ],
-	[ '{"column_rules": [{"pattern": ".*[.]email", "mask": "omit"}]}',     '"d"' ])
+
+	# The name stays hidden without its rule, until a rule reveals it.
+	[ '{"column_rules": [{"pattern": ".*[.]email", "mask": "omit"}]}', '' ],
+	[ '{"column_rules": [{"pattern": ".*[.]email", "mask": "omit"}, {"pattern": ".*[.]d", "mask": "none"}]}', '"d"' ])
 {
 	query($relay, "SELECT kafka.alter_pipeline('whole_relayed', '$case->[0]')");
 	lacks_generated('sums', $case->[1], "the warning follows the options $case->[0]");
