@@ -83,6 +83,18 @@ sub as_backlog
 	return all_sent($node, $pipeline);
 }
 
+# A background process may have a snapshot for a moment, which would keep VACUUM from removing a value.
+sub vacuum
+{
+	my ($arguments) = @_;
+	my $xid = query($node, 'SELECT pg_current_xact_id()::xid');
+
+	wait_until {
+		!query($node, "SELECT count(*) FROM pg_stat_activity WHERE greatest(age(backend_xmin), age(backend_xid)) >= age('$xid'::xid)")
+	} 'the end of older snapshots';
+	return query($node, "VACUUM $arguments");
+}
+
 sub drop_pipelines
 {
 	my (@names) = @_;
@@ -207,7 +219,7 @@ is(new_rows(), 'u 1 a5000', '... and from a file that was written earlier');
 my $toast = query($node, q(SELECT reltoastrelid::regclass FROM pg_class WHERE relname = 't'));
 query($node, q(SELECT kafka.stat_reset('to_t')));
 as_backlog('to_t', 'UPDATE t SET n = 5 WHERE id = 1', q(UPDATE t SET body = repeat('f', 5000) WHERE id = 1),
-	'VACUUM t');
+	sub { vacuum('t') });
 is( new_rows(),
 	'u 1 ?, u 1 f5000',
 	'a value that VACUUM has removed is missing, and the next record brings its successor');
@@ -309,7 +321,7 @@ as_backlog(
 	'to_ops',
 	'UPDATE undeleted SET n = 1; UPDATE dropped SET n = 1',
 	'DELETE FROM undeleted',
-	'VACUUM undeleted',
+	sub { vacuum('undeleted') },
 	'DROP TABLE dropped');
 is(counted('to_ops'), '0|2', 'the values of a deleted row and of a dropped table are missing');
 like(
