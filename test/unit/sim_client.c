@@ -461,11 +461,6 @@ tk_progress_format(const TkProgress *progress, char *value, size_t size)
 	return sizeof(payload);
 }
 
-/* The progress topic of the pipeline that was dumped, and the instance of its only record */
-#define DUMPED_TOPIC "dumped"
-#define DUMPED_INSTANCE 4711
-static int	dumped_reader;
-
 TkProgressReader *
 tk_progress_reader_create(const TkKafkaConf *conf, const char *topic, TkKafkaError *error)
 {

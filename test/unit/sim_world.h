@@ -717,4 +717,9 @@ static void see_mended(int payload);
 static void see_watermark(int number);
 static void continue_repair(void);
 
+/* The progress topic of the pipeline that was dumped, and the instance of its only record */
+#define DUMPED_TOPIC "dumped"
+#define DUMPED_INSTANCE 4711
+static int	dumped_reader;
+
 #endif							/* SIM_WORLD_H */
