@@ -81,7 +81,8 @@ is(query($node, q(SELECT count(*) FROM pg_stat_activity WHERE backend_type LIKE 
 #
 # Changes of a running pipeline apply to all later commits, and nothing is lost or sent twice.
 #
-create_pipeline($node, 'proc_change', tables => ['t'], options => { envelope => 'plain' });
+# The automatic repair would send the rows again in each new envelope.
+create_pipeline($node, 'proc_change', tables => ['t'], options => { envelope => 'plain', auto_repair => 'off' });
 my $id = 1000;
 foreach my $envelope ('debezium', 'plain', 'debezium')
 {
