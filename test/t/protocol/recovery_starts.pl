@@ -13,7 +13,7 @@ seed();
 subtest 'a start that is crashed between any two of its steps, with Kafka down too, succeeds in the end' => sub {
 	my $broker = start_broker('start');
 	my $start = new_node('start');
-	my $points = join '|', grep { !/^(after-slot-create|reading-wal|transaction-decoded)$/ }	# not every start reaches these
+	my $points = join '|', grep { !/^(after-slot-create|after-probes|reading-wal|transaction-decoded)$/ }	# not every start reaches these
 	  (query($start, 'CREATE EXTENSION transactional_kafka; SELECT kafka.failpoints()') =~ /\A(.*)^after-begin$/ms)[0] =~ /\S+/g;
 	my @points = split /\|/, $points;
 	my @doubts = qw(after-flush before-prepare-commit after-prepare-commit after-kafka-commit after-slot-confirm);

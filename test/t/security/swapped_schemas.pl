@@ -28,7 +28,7 @@ $other->query_safe('COMMIT');
 $other->quit;
 $swap->{run}->finish;
 
-like($swap->{errors}, qr/WARNING: .* omits column "address"/, 'the swap sees the renamed column');
+ok(logged($node, qr/WARNING: .* keeps the mask that column "address" had before/), 'the renamed column gives a warning');
 query($node, q(INSERT INTO app.t VALUES (2, 'secret')));
 my @rows = sort { $a->{id} <=> $b->{id} } values_of('after', consume_until('schemas_swap.app.t', 2));
 is_deeply(\@rows, [ { id => 1 }, { id => 2 } ], '... and neither snapshot nor stream has its values');

@@ -330,7 +330,9 @@ SQL
 	all_sent($node, 'comes');
 	is_deeply([ map { $_->{headers}->{'pg.op'} } consume('comes.public.moves') ], [ 'c', 'd', 'c' ], 'a row that leaves the condition is deleted, and one that comes is inserted');
 	query($node, 'INSERT INTO moves VALUES (2, 0)');
-	is_stopped($node, 'comes', 'failed', q(can't be decoded: division by zero));
+
+	# The pipeline has hidden columns before, so it shows only the SQLSTATE of a division by zero.
+	is_stopped($node, 'comes', 'failed', q(can't be decoded: error 22012));
 	query($node, q(CALL kafka.skip('comes')));
 }
 
