@@ -17,6 +17,7 @@
 #include "access/table.h"
 #include "catalog/pg_subscription.h"
 #include "miscadmin.h"
+#include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
@@ -93,7 +94,7 @@ may_keep_connection(void)
 	LOCKTAG		tag;
 
 	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, SubscriptionRelationId, InvalidOid, 1);
-	return IsBackgroundWorker && LockAcquire(&tag, ExclusiveLock, true, true) != LOCKACQUIRE_NOT_AVAIL;
+	return MyBgworkerEntry != NULL && LockAcquire(&tag, ExclusiveLock, true, true) != LOCKACQUIRE_NOT_AVAIL;
 }
 
 static bool
