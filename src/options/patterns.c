@@ -14,7 +14,6 @@
 #include "regex/regex.h"
 #include "utils/builtins.h"
 #include "utils/formatting.h"
-#include "utils/guc.h"
 #include "utils/lsyscache.h"
 
 #include "options/patterns.h"
@@ -100,9 +99,12 @@ tk_has_back_reference(const char *pattern)
 	return false;
 }
 
-/* Returns the regular expression for a list with a shell's wildcards, such as "*.email, *.phone". */
+/*
+ * Returns the regular expression for a list with a shell's wildcards, such as "*.email, *.phone".  It is escaped
+ * for double quotes, which JSON and YAML read alike.
+ */
 static char *
-translate_wildcards(const char *pattern, bool is_json)
+translate_wildcards(const char *pattern)
 {
 	StringInfo	result = makeStringInfo();
 
@@ -115,9 +117,7 @@ translate_wildcards(const char *pattern, bool is_json)
 		else if (*c == '.' && *last != '[' && c[1] != '*')
 			appendStringInfoString(result, "[.]");
 		else if (*c == '\\')
-			appendStringInfoString(result, c[1] == '.' ? "" : is_json ? "\\\\" : "\\");
-		else if (*c == '\'' && !is_json)
-			appendStringInfoString(result, "''");
+			appendStringInfoString(result, c[1] == '.' ? "" : "\\\\");
 		else if (*c == ',' || *c == ';')
 			appendStringInfoChar(result, '|');
 		else if (strchr(" \t\r\n\"", *c) == NULL)
@@ -137,14 +137,9 @@ describe_pattern(void *arg)
 {
 	const PatternPlace *place = (const PatternPlace *) arg;
 
-	/* kafka.review_patterns() goes by the same setting. */
-	const char *yaml = GetConfigOption("kafka_relay.proposes_yaml", true, false);
-	bool		is_json = yaml == NULL || strcmp(yaml, "on") != 0;
-
 	errcontext("%s", place->description);
 	if (place->pattern[0] == '*' || strstr(place->pattern, "|*") != NULL || strstr(place->pattern, "(*") != NULL)
-		errhint(is_json ? "Perhaps you meant \"%s\"." : "Perhaps you meant '%s'.",
-				translate_wildcards(place->pattern, is_json));
+		errhint("Perhaps you meant \"%s\".", translate_wildcards(place->pattern));
 }
 
 /* Returns how deeply the groups of a pattern are nested.  A parenthesis in brackets opens none. */

@@ -137,7 +137,7 @@ END
 	  foreach '7: unrecognized option "sasl.pasword"', '10: unrecognized option "topic_partition"', '11: invalid value',
 	  '12: option "origin"', '13: invalid regular', '15: unrecognized option "masks" of table public.users', '16: .*needs',
 	  '20: .*column rule 2';
-	like($errors, qr/Perhaps you meant '\Q.*[.]email\E'\./, 'a hint has the quotes of YAML');
+	like($errors, qr/Perhaps you meant "\Q.*[.]email\E"\./, 'a hint has quotes that YAML reads');
 	ok(!$listener->accept, 'nobody has connected to the source, Kafka or the registry');
 };
 
