@@ -79,9 +79,8 @@ foreach my $signal (qw(TERM KILL))
 	$plan->signal($signal);
 	kill 'CONT', $postmaster;
 	$plan->finish;
-	wait_until { !(() = glob "$ENV{TMPDIR}/*/data") && !-e "/proc/$server/cwd" } 'the end of the temporary server';
-	pass("SIG$signal leaves no temporary server");
-	is(join(' ', glob "$ENV{TMPDIR}/*"), '', 'SIGTERM leaves no folder for the password') if $signal eq 'TERM';
+	wait_until { !(() = glob "$ENV{TMPDIR}/*") && !-e "/proc/$server/cwd" } 'the end of the temporary server and files';
+	pass("SIG$signal leaves no temporary server, and no file");
 }
 
 $container->start;
