@@ -29,6 +29,7 @@ The modules above need no server, and test/unit/relay tests them.
   conninfo    the connection string for the source
   cluster     the foreign server and its user mapping
   relay       the relay
+  notes       reads the notes at the source, and waits until they have a pause or a drop
   lost_relay  compares the file's source with the relay that a successor replaces
   translation translates a connector, with the defaults of its version
   checks      lets the extension judge options without the source, for "validate", "plan" and "apply"

@@ -22,7 +22,7 @@ from .problems import Problem, format_message, log, raise_all, say
 from .progress import show_progress
 from .relay import RelayStep
 from .remarks import warn_of_differing_topics
-from .removals import note_removed, omit_removed
+from .removals import Removed, keep_dropped, note_removed, omit_removed
 from .session import Session
 from .settings import Settings
 from .trial import Outcome, Trial, alter_pipeline
@@ -101,10 +101,13 @@ def lift_allowed_masks(steps: list[PipelineStep]) -> None:
                 step.session.remember({"masks_to_lift": omit(pending, [step.name])})
 
 
-def apply_settings(session: Session, settings: Settings, permission: Permission, recreates: bool) -> None:
+def apply_settings(session: Session, given: Settings, permission: Permission, recreates: bool) -> None:
     """The drops are forgotten only at the end, so that a "recreate" that fails can be repeated."""
+    def choose_settings() -> tuple[Settings, list[str]]:
+        return (given, []) if recreates else omit_removed(session, given)
+
     session.install_extension()
-    settings, dropped = (settings, []) if recreates else omit_removed(session, settings)
+    settings, _ = choose_settings()
     relay = RelayStep(session, settings)
     relay.check_identity()
     with lend_access(settings) as conninfo:
@@ -114,6 +117,9 @@ def apply_settings(session: Session, settings: Settings, permission: Permission,
     cluster = Cluster(session, settings)
     cluster.warn_of_replaced()
     cluster.apply()
+    if trial.is_removed and not recreates:
+        session.remember({"removed": {"name": settings.relay.name, "role": trial.relay.name_role()}})
+        raise Removed(exists=False)
     steps = [PipelineStep(session, settings, wanted) for wanted in settings.pipelines]
     for step in steps:
         if step.exists and (relay.changes_patterns() or relay.list_gaining_identity()):
@@ -122,6 +128,9 @@ def apply_settings(session: Session, settings: Settings, permission: Permission,
         session.remember({"first_pipelines": [step.name for step in steps]})
     with note_removed(session, None):
         relay.apply()
+
+    # A successor has got the drops of the lost relay.
+    settings, dropped = choose_settings()
     if relay.expects_tables():
         trial = try_file(session, settings, permission)
     if heirs.is_continuing(session):
@@ -144,12 +153,12 @@ def apply_settings(session: Session, settings: Settings, permission: Permission,
                            hint='Take it out of the settings, or run "kafka-relay recreate".'))
     volume.remove_unused_files(settings.access)
     lift_allowed_masks(steps)
+    keep_dropped(session, dropped)
 
     # health.sql looks for these.
     session.remember({"applied_for_start": session.fetch("SELECT extract(epoch FROM pg_postmaster_start_time())::text"),
                       "applied_pipelines": [step.name for step in steps], "refusal": None,
-                      "first_pipelines": None, "exclude_of_backlog": None, "masks_to_lift": None,
-                      "dropped_pipelines": dropped or None})
+                      "first_pipelines": None, "exclude_of_backlog": None, "masks_to_lift": None})
 
 
 def lock_settings(session: Session) -> None:

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from .login import read_login
+from .notes import await_note, list_noted_pauses
 from .problems import BadUsage, Problem, say
 from .progress import show_progress
 from .session import Facts, Session
@@ -11,6 +12,9 @@ from .terminal import DIFFERS, UNPROVED, confirm, print_json, shorten
 
 COUNTS = ("matching", "missing", "different", "stale", "expired", "unsettled", "foreign_records", "damaged_records",
           "repaired", "deleted")
+
+# "pause" waits this long until the source has a note of it.
+NOTE_SECONDS = 30
 
 # The view also has the results of earlier calls, and those of auto_repair for other tables.
 LIST_RESULTS = f"""
@@ -169,8 +173,9 @@ def pause(arguments: Namespace) -> None:
         check_pipeline(session, arguments.pipeline)
         with show_progress("pausing"):
             session.run("CALL kafka.pause(%s)", arguments.pipeline)
+        await_note(session, arguments.pipeline, "paused", list_noted_pauses, NOTE_SECONDS)
     print(f'Pipeline "{arguments.pipeline}" is paused, and WAL piles up until you run "kafka-relay resume '
-          f'{arguments.pipeline}".\nA restart keeps the pause, but a container with an empty volume sends again.')
+          f'{arguments.pipeline}".')
 
 
 def resume(arguments: Namespace) -> None:

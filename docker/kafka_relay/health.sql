@@ -30,7 +30,7 @@ FROM (SELECT max(extversion) FROM pg_extension WHERE extname = 'transactional_ka
 		SELECT false, format('there is no pipeline "%s"', name)
 		FROM jsonb_array_elements_text(:'memory'::jsonb -> 'applied_pipelines') name
 		WHERE name NOT IN (SELECT pipeline FROM kafka.pipelines) AND NOT :'memory'::jsonb ? 'removed'
-			AND :'memory'::jsonb -> 'dropped_pipelines' ? name IS NOT TRUE
+			AND name NOT IN (SELECT unnest(dropped_pipelines) FROM kafka.relay)
 		UNION ALL
 		SELECT state IN ('running', 'copying') OR (state = 'stopped' AND r.released IS NOT NULL),
 			concat_ws(': ', format('relay "%s"', relay), state, reason)

@@ -5,19 +5,13 @@ from argparse import Namespace
 from . import removals
 from .apply import lock_settings, run_apply
 from .daily import check_pipeline, list_pipeline_names, open_session
-from .heirs import list_awaited
-from .lost_relay import list_noted_pipelines
+from .notes import await_note, list_noted_drops
 from .problems import Problem, format_message, log, say
 from .progress import show_progress
 from .session import Facts, Session
 from .status import list_pipelines, list_snapshots, read_relay
 from .status_text import describe_snapshot, fill
 from .terminal import ask, confirm, shorten
-
-READ_NOTES = """
-SELECT kafka.relay_list_source(r.name, subconninfo, coalesce(r.options ->> 'login', 'password'), true) -> 'notes'
-FROM kafka.relay r JOIN pg_subscription ON subname = 'kafka_relay_' || r.name
-    AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())"""
 
 
 def find_relay(session: Session) -> str:
@@ -102,24 +96,6 @@ def describe_wait(arguments: Namespace) -> str:
             + ("gives up those that Kafka then lacks." if arguments.force else "drops nothing otherwise."))
 
 
-def await_notes(session: Session, dropped: str, seconds: int) -> None:
-    """Waits until the notes at the source lack a pipeline. A relay writes no notes while it waits for an heir."""
-    deadline, cause = time.monotonic() + seconds, None
-    try:
-        with show_progress("waiting until the source knows of the drop"):
-            while dropped in list_noted_pipelines(session.fetch(READ_NOTES) or []):
-                if time.monotonic() > deadline or list_awaited(session):
-                    break
-                time.sleep(0.2)
-            else:
-                return
-    except Problem as problem:
-        cause = problem.message
-    log(format_message("WARNING", f'the source does not know yet that pipeline "{dropped}" is dropped', cause,
-                       'Keep the volume until "kafka-relay status" shows that the relay runs. Otherwise the next '
-                       "container needs permission to go on without that pipeline."))
-
-
 def drop_pipeline(arguments: Namespace) -> None:
     name = arguments.pipeline
     with open_session() as session:
@@ -131,9 +107,8 @@ def drop_pipeline(arguments: Namespace) -> None:
         removals.note_drop(session, name)
         with show_progress("dropping the pipeline"):
             session.run("CALL kafka.drop_pipeline(%s, force => %s)", name, arguments.force)
-        await_notes(session, name, arguments.timeout)
-        print(f'Pipeline "{name}" is dropped. A restart keeps it so, but an empty volume forgets that, so take the '
-              "pipeline out of the settings.")
+        await_note(session, name, "dropped", list_noted_drops, arguments.timeout)
+        print(f'Pipeline "{name}" is dropped, and only "kafka-relay recreate" creates it again.')
         if not list_pipeline_names(session):
             say('no pipeline is left, but the relay keeps its slot at the source until you run "kafka-relay remove".')
 
@@ -165,9 +140,11 @@ def remove_relay(arguments: Namespace) -> None:
             removed = drop_all(session, arguments)
         relay, role = removed["name"], removed["role"]
         print(session.fetch("SELECT kafka.clean_source_sql(%s)", relay), flush=True)
-    say(f'relay "{relay}" is removed. Let the source\'s administrator run the printed script. A restart keeps the '
-        "relay removed, but a container with an empty volume creates it again, so delete the container.")
-    if role:
+    say(f'relay "{relay}" is removed. Let the source\'s administrator run the printed script.')
+    if not role:
+        say("the source keeps nothing of a relay that logs in as its administrator, so an empty volume creates it "
+            "again. Delete the container.")
+    else:
         say(f"role {role} keeps its right to read the source's tables. If nothing else uses that role, let the "
             f"administrator also run: DROP OWNED BY {role}; DROP ROLE {role};")
 

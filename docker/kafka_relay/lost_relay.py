@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from .document import join_alternatives
 from .guards import object_to_exclude, object_to_removal
+from .notes import list_noted_pipelines, read_source
 from .options import Options
 from .patterns import list_matching
 from .permission import Objection
@@ -27,10 +28,6 @@ def narrow_settings(settings: Options, options: Options, old_defaults: Options) 
                        and (value is None if key == "set_replica_identity" else key in old_defaults)}
 
 
-def list_noted_pipelines(notes: list[Options]) -> list[str]:
-    return sorted(note["pipeline"] for note in notes if note["is"] == "pipeline")
-
-
 def object_to_address(lost: str, own: str) -> list[Objection]:
     """A clone of the source has the original's notes, and a changed file may be the only other sign of it."""
     return [Objection("address", (), lost, own, 'the file differs from that of the lost relay, and "url" has another '
@@ -42,8 +39,7 @@ class LostRelay:
     def __init__(self, session: Session, wanted: Relay, conninfo: str, options: Options) -> None:
         """options: those of the new relay, with the extension's defaults"""
         self.session, self.wanted, self.conninfo = session, wanted, conninfo
-        found = session.fetch("SELECT kafka.relay_list_source(%s, %s, %s, true)", wanted.name, conninfo,
-                              options["login"])
+        found = read_source(session, wanted.name, conninfo, options["login"])
         self.notes: list[Options] = found["notes"]
         self.note: Options = next((note for note in self.notes if note["is"] == "relay"), {})
         earlier = self.note or ({"options": found["settings"]} if found["settings"] else {})

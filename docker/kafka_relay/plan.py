@@ -19,7 +19,7 @@ from .pipeline import OWN_NAMES, PipelineStep, read_state
 from .problems import NoServer, Problem, Problems, log, make_printable, raise_all
 from .progress import show_progress
 from .remarks import shorten, warn_of_differing_topics, warn_of_left_out, warn_of_unreadable
-from .removals import omit_removed
+from .removals import Removed, omit_removed
 from .scratch import open_scratch_session
 from .session import Facts, Notice, Session
 from .settings import Settings
@@ -83,6 +83,9 @@ class Plan:
     def run(self) -> None:
         trial = self.trial
         trial.run(is_whole=True)
+        if trial.is_removed:
+            raise Removed(exists=False)
+        self.dropped += trial.dropped
         self.warnings += trial.warnings
         if self.has_unjudged_heirs():
             self.review_successor()

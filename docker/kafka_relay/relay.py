@@ -7,6 +7,7 @@ from . import defaults
 from .conninfo import build_conninfo
 from .guards import object_to_exclude, object_to_removal
 from .lost_relay import LostRelay
+from .notes import read_source
 from .options import Options, find_changes, make_digest, make_resets, omit, show
 from .permission import Objection
 from .pipeline import CONNECTOR
@@ -192,6 +193,17 @@ class RelayStep:
     def will_adopt(self, conninfo: str) -> bool:
         adopts = (defaults.OF_RELAY | self.wanted.options)["adopt"]
         return not self.row and adopts is True and self.finds_relay(conninfo)
+
+    def was_removed(self, conninfo: str) -> bool:
+        """Has another container removed the relay? A volume that has had the relay, or has begun to, knows better."""
+        if self.row or "include" in self.session.recall():
+            return False
+        found = read_source(self.session, self.wanted.name, conninfo, (defaults.OF_RELAY | self.options)["login"])
+        return any(note["is"] == "removed" for note in found["notes"])
+
+    def name_role(self) -> str:
+        """Returns the user of "url" as SQL writes it."""
+        return str(self.session.fetch("SELECT quote_ident(%s)", conninfo_to_dict(self.conninfo).get("user")) or "")
 
     def find_lost(self, conninfo: str) -> LostRelay | None:
         if not self.will_adopt(conninfo):

@@ -1,6 +1,8 @@
-"""What "drop" and "remove" have taken away. The memory has it, so that "apply" doesn't create it again at a restart.
+"""What "drop" and "remove" have taken away, so that "apply" doesn't create it again.
 
-The note is written before the removal. So after a crash in between, a note may name a pipeline or a relay that exists.
+The memory has a removal, and the relay's row has the drops. A successor finds both in the notes at the source.
+
+Each is written before the removal. So after a crash in between, it may name a pipeline or a relay that exists.
 """
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -15,6 +17,10 @@ from .settings import Settings
 LIST_INTACT = """
 SELECT name::text FROM kafka.relay WHERE created UNION ALL SELECT name::text FROM kafka.pipeline WHERE NOT dropping
 ORDER BY 1"""
+
+LIST_DROPPED = """
+SELECT unnest(dropped_pipelines) FROM kafka.relay UNION SELECT unnest(%s::name[])
+EXCEPT SELECT name FROM kafka.pipeline WHERE NOT dropping ORDER BY 1"""
 
 READ_MASKS = """
 SELECT coalesce(t.options -> 'mask', '{}') FROM kafka.pipeline_table t JOIN kafka.pipeline USING (pipeline_id)
@@ -39,8 +45,14 @@ def has_relay(session: Session) -> bool:
 
 
 def list_dropped(session: Session) -> list[str]:
-    present = session.fetch_list("SELECT name FROM kafka.pipeline WHERE NOT dropping")
-    return [name for name in session.recall().get("dropped_pipelines", []) if name not in present]
+    """Version 1.8 has kept the drops in the memory."""
+    return session.fetch_list(LIST_DROPPED, session.recall().get("dropped_pipelines", []))
+
+
+def keep_dropped(session: Session, names: list[str]) -> None:
+    session.run("UPDATE kafka.relay SET dropped_pipelines = names FROM CAST(%s AS name[]) names "
+                "WHERE dropped_pipelines <> names", sorted(names))
+    session.remember({"dropped_pipelines": None})
 
 
 def is_removed(session: Session) -> bool:
@@ -72,7 +84,7 @@ def note_moved_masks(session: Session, name: str) -> None:
 
 def note_drop(session: Session, name: str) -> None:
     note_moved_masks(session, name)
-    session.remember({"dropped_pipelines": sorted({*list_dropped(session), name})})
+    keep_dropped(session, list({*list_dropped(session), name}))
 
 
 def recall_removed(session: Session) -> Facts | None:

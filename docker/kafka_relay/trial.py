@@ -11,6 +11,7 @@ from .excludes import Excludes
 from .guards import Keys, State, Table, list_rules, object_to_change, object_to_joining, warn_of_late_masks
 from .heirs import Review, Verdict, has_lost_address, is_continuing, list_awaited, list_lacking, object_to_lacking
 from .lost_relay import LostRelay
+from .notes import list_noted_drops
 from .options import Options, omit
 from .patterns import is_patterns, split_option
 from .permission import Objection, Permission, conceal
@@ -171,6 +172,8 @@ class Trial:
         self.leaving = self.relay.list_leaving() if self.has_valid_relay else {}  # the trial keeps their copies
         self.objections: list[Objection] = []
         self.lost: LostRelay | None = None  # until its slot is adopted
+        self.dropped: list[str] = []  # the file's pipelines that the lost relay has dropped
+        self.is_removed = False  # by the container that this one replaces
         self.after_of_unnamed: dict[str, State] = {}  # the source's changes reach these pipelines too
         self.warnings: list[Problem] = []  # for a plan; "apply" gets them from the extension
         self.outcomes = [Outcome(step := PipelineStep(session, settings, wanted), read_state(session, step.name))
@@ -223,11 +226,18 @@ class Trial:
             self.lost = self.relay.find_lost(self.conninfo)
             if self.lost:
                 self.objections += self.lost.list_objections()
+                self.omit_dropped(list_noted_drops(self.lost.notes))
+            else:
+                self.is_removed = self.relay.was_removed(self.conninfo)
             if is_whole:
                 check = self.relay.check_change if self.relay.row else self.relay.check_source
                 self.warnings += check(self.source_conninfo)
             return True
         return False
+
+    def omit_dropped(self, names: list[str]) -> None:
+        self.dropped = [each.step.name for each in self.outcomes if each.step.name in names]
+        self.outcomes = [each for each in self.outcomes if each.step.name not in names]
 
     def try_pipelines(self, is_whole: bool) -> None:
         if self.awaits_tables and is_whole and self.has_valid_relay:

@@ -7,7 +7,7 @@ UPDATE kafka.pipeline_state SET drained_in = NULL WHERE drained_in IS NOT NULL;
 ALTER TABLE kafka.pipeline ADD old_defaults jsonb,
 	ALTER has_source_defaults DROP NOT NULL, ALTER has_source_defaults DROP DEFAULT;
 ALTER TABLE kafka.relay ADD old_defaults jsonb;
-ALTER TABLE kafka.relay ALTER old_defaults SET DEFAULT '{}';
+ALTER TABLE kafka.relay ALTER old_defaults SET DEFAULT '{}', ADD dropped_pipelines name[] NOT NULL DEFAULT '{}';
 
 -- These functions get more columns.  The views need the old ones until they are replaced, so finish.sql drops them.
 DO $$

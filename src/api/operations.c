@@ -179,6 +179,14 @@ tk_await_start(TkPipelineEntry *entry, const TkDefinition *d)
 		/* A scout clears "wanted" when it finds a sticky state, so that state must be looked at first. */
 		if (exists && tk_state_is_sticky(s.state))
 			report_sticky(&s, &text, "");
+		if (exists && !s.wanted && !s.gone && tk_is_heir(d->pipeline_id))
+		{
+			ereport(WARNING,
+					(errmsg("pipeline \"%s\" is paused", d->name),
+					 errdetail("A new relay keeps the pauses of the lost one."),
+					 errhint("CALL kafka.resume(%s).", quote_literal_cstr(d->name))));
+			break;
+		}
 		if (!exists || !s.wanted)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -26,10 +26,11 @@ PG_FUNCTION_INFO_V1(tk_relay_list_source);
 #define LIST_SOURCE(notes, settings) \
 	"SELECT jsonb_build_object('tables', " LIST_NAMES("NOT relispartition") ", " \
 	"'partitions', " LIST_NAMES("relispartition") ", 'notes', " notes ", 'settings', " settings ")"
-#define LIST_NOTES \
+#define LIST_NOTES(kinds) \
 	"ARRAY(SELECT body -> 'note' || jsonb_build_object('seen_as', (" TK_SELECT_TABLE_NAMES " AND c.oid = " \
 	"coalesce(pg_partition_root(id), id))) FROM kafka_relay_NAME.message, CAST(body #>> '{note, oid}' AS oid) id " \
-	"WHERE NOT body ? 'until' AND body #>> '{note, is}' IN ('relay', 'pipeline', 'table'))"
+	"WHERE NOT body ? 'until' AND body #>> '{note, is}' IN (" kinds "))"
+#define NOTES_OF_LOST LIST_NOTES("'relay', 'pipeline', 'table'")
 #define FIND_LOST_NOTE \
 	"SELECT body -> 'note' FROM kafka_relay_NAME.message WHERE NOT body ? 'until' AND body #>> '{note, is}' = 'relay'"
 
@@ -158,24 +159,29 @@ tk_relay_finds_lost(PG_FUNCTION_ARGS)
  * Returns the names of the source's "tables" and "partitions", also of those that the relay excludes.  With
  * "with_notes", "notes" has the current notes of a lost relay on itself, its pipelines and their tables, and
  * "settings" has that relay's patterns and options.  A table's note gets "seen_as", the name that patterns see now.
+ * If no relay has the objects, "notes" has at most the note of a removal.
  */
 Datum
 tk_relay_list_source(PG_FUNCTION_ARGS)
 {
 	const TkRelay *relay;
 	TkSource   *source;
+	const char *version;
 	const char *sql;
 	Datum		listing;
 
 	SPI_connect();
 	relay = tk_make_relay(NameStr(*PG_GETARG_NAME(0)));
 	source = connect_as_given(fcinfo);
-	if (!PG_GETARG_BOOL(3) || !has_claimed_objects(source, relay))
+	version = PG_GETARG_BOOL(3) ? tk_read_source_version(source, relay) : NULL;
+	if (version == NULL)
 		sql = LIST_SOURCE("'[]'::jsonb", "NULL");
-	else if (tk_has_source_settings(tk_read_source_version(source, relay)))
-		sql = LIST_SOURCE(LIST_NOTES, "kafka_relay_NAME.settings()");
+	else if (!has_claimed_objects(source, relay))
+		sql = LIST_SOURCE(LIST_NOTES("'removed'"), "NULL");
+	else if (tk_has_source_settings(version))
+		sql = LIST_SOURCE(NOTES_OF_LOST, "kafka_relay_NAME.settings()");
 	else
-		sql = LIST_SOURCE(LIST_NOTES, "NULL");
+		sql = LIST_SOURCE(NOTES_OF_LOST, "NULL");
 	listing = DirectFunctionCall1(jsonb_in,
 								  CStringGetDatum(tk_text_at(tk_ask_source(source, relay, sql, TK_NO_ARGS), 0, 0)));
 	listing = SPI_datumTransfer(listing, false, -1);

@@ -26,7 +26,7 @@
 
 #define DROP_SLOT "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots " \
 	"WHERE slot_name = 'kafka_relay_NAME' AND database = current_database()"
-#define RELEASE "SELECT kafka_relay_NAME.release()"
+#define RELEASE(arguments) "SELECT kafka_relay_NAME.release(" arguments ")"
 #define PUBLICATIONS_OF(kind) "kafka_relay_NAME_" kind "0, kafka_relay_NAME_" kind "1, kafka_relay_NAME_" kind "2, " \
 	"kafka_relay_NAME_" kind "3, kafka_relay_NAME_" kind "4, kafka_relay_NAME_" kind "5, kafka_relay_NAME_" kind "6, " \
 	"kafka_relay_NAME_" kind "7"
@@ -154,7 +154,7 @@ tk_propose_removal(const TkRelay *relay)
 char *
 tk_propose_release(const TkRelay *relay)
 {
-	return tk_fill_in_prefix(relay, DROP_SLOT "; " RELEASE ";");
+	return tk_fill_in_prefix(relay, DROP_SLOT "; " RELEASE("") ";");
 }
 
 List *
@@ -420,11 +420,14 @@ tk_drop_source_slot(TkSource *source, const TkRelay *relay)
 	(void) tk_ask_source(source, relay, DROP_SLOT, TK_NO_ARGS);
 }
 
-/* After a failed creation the objects serve the next attempt. */
+/* After a failed creation the objects serve the next attempt.  Those of an older version can leave no note. */
 static void
 release_objects(TkSource *source, const TkRelay *relay)
 {
-	(void) tk_ask_source(source, relay, "SET lock_timeout = '10s'; " RELEASE, TK_NO_ARGS);
+	bool		leaves_note = relay->created && compare_versions(source, relay) >= 0;
+
+	(void) tk_ask_source(source, relay, "SET lock_timeout = '10s'", TK_NO_ARGS);
+	(void) tk_ask_source(source, relay, leaves_note ? RELEASE("is_removed => true") : RELEASE(""), TK_NO_ARGS);
 	if (relay->created)
 		ereport(WARNING,
 				(errmsg("only the administrator can remove the schema and the event triggers of relay \"%s\"",

@@ -19,6 +19,7 @@ CREATE TABLE kafka.relay (
 	wanted_passed pg_lsn NOT NULL DEFAULT '0/0',	-- the slot doesn't wait for the wanted keys noted up to here
 	released jsonb,					-- the note of release_source(), until resync_relay()
 	old_defaults jsonb DEFAULT '{}',			-- see ../routines/old_defaults.sql
+	dropped_pipelines name[] NOT NULL DEFAULT '{}',	-- neither this container nor a successor creates them again
 
 	-- Without a primary key Debezium takes the unique index below for one, and fails at its expression.
 	PRIMARY KEY (name)

@@ -151,8 +151,11 @@ BEGIN
 	PERFORM kafka_relay_NAME.create_publications();
 END $$;
 
--- Undoes all that concerns the application's tables, so that the other objects can wait for the administrator.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.release() RETURNS void LANGUAGE plpgsql AS $$
+-- Undoes all that concerns the application's tables, so that the other objects can wait for the administrator.  Until
+-- then they would serve a new relay.  So "is_removed" leaves a note, at which a container with an empty volume stops.
+DROP FUNCTION IF EXISTS kafka_relay_NAME.release();
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.release(is_removed boolean DEFAULT false) RETURNS void
+LANGUAGE plpgsql AS $$
 DECLARE
 	tables oid[] := ARRAY(SELECT kafka_relay_NAME.list_published());
 	publication name;
@@ -163,6 +166,7 @@ BEGIN
 	PERFORM kafka_relay_NAME.publish(t, NULL), kafka_relay_NAME.take_identity_back(t) FROM unnest(tables) t;
 	DELETE FROM kafka_relay_NAME.heartbeat;
 	DELETE FROM kafka_relay_NAME.message;
+	INSERT INTO kafka_relay_NAME.message SELECT '{"note": {"is": "removed"}}' WHERE is_removed;
 END $$;
 
 -- The relay runs only the functions of a role that has its rights anyway, or that has made the event triggers

@@ -86,20 +86,24 @@ COMMENT ON FUNCTION kafka.relay_adopt_copies(jsonb) IS 'internal: prepares new c
 -- "confirmed" and "described", which are equal if the slot was missing and has been created again.
 --
 -- With "confirm": "kafka" a relay writes a note on each pipeline before that pipeline sends.  With "confirm": "disk" a
--- pipeline may have sent records without being in the notes.  So if the notes then name no pipeline, kafka.relay_heir
--- gets a row without a name, and the first new pipeline becomes the heir.
+-- pipeline may have sent records without being in the notes.  So if the notes then name no pipeline, not even a
+-- dropped one, kafka.relay_heir gets a row without a name, and the first new pipeline becomes the heir.
 CREATE FUNCTION kafka.relay_adopt(notes jsonb, shapes jsonb, confirmed pg_lsn, described pg_lsn, history text,
 	timelines text)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	other jsonb;
+	dropped name[];
 BEGIN
 	INSERT INTO kafka.relay_lost_note
 	SELECT (n -> 'note') || (n - 'note'), NOT n ? 'until' FROM jsonb_array_elements(notes) n;
+	UPDATE kafka.relay SET dropped_pipelines = ARRAY(
+		SELECT jsonb_array_elements_text(note -> 'dropped') FROM kafka.relay_lost_note WHERE is_current)
+	RETURNING dropped_pipelines INTO dropped;
 	DELETE FROM kafka.relay_heir;
 	INSERT INTO kafka.relay_heir (name)
 	SELECT note ->> 'pipeline' FROM kafka.relay_lost_note WHERE is_current AND note ->> 'is' = 'pipeline';
-	IF NOT FOUND AND NOT notes @> '[{"note": {"confirm": "kafka"}}]' THEN
+	IF NOT FOUND AND dropped = '{}' AND NOT notes @> '[{"note": {"confirm": "kafka"}}]' THEN
 		INSERT INTO kafka.relay_heir DEFAULT VALUES;
 		RAISE WARNING 'the lost relay has left no notes on its pipelines'
 			USING DETAIL = 'The first new pipeline sends all that the slot has, and hides only what its options say.',
@@ -253,10 +257,10 @@ COMMENT ON FUNCTION kafka.relay_spare_new_table(jsonb) IS 'internal: omits a sna
 -- Acts on the tables and partitions that have come or gone while the relay was lost.  The apply worker calls this
 -- for the backlog's messages from the source's event triggers.
 --
--- An heir sends no snapshot of an outbox, because that would repeat events.  So all rows of a table that the notes
--- don't mention must be in the backlog.  They are if the table's first description shows it as empty and published,
--- which is usual for a new partition.  Otherwise the outbox gets a warning.  The exception is a table that new patterns
--- have published: no pipeline has sent its events, so it gets its first rows as on a running relay.
+-- An outbox's table that the notes don't mention needs no snapshot if its first description shows it as empty and
+-- published, which is usual for a new partition.  Otherwise it gets its first rows as on a running relay.  It may also
+-- have had events that were deleted before it was published, so the outbox gets a warning, unless only new patterns
+-- have published the table.
 CREATE FUNCTION kafka.relay_judge_new_tables(message jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -275,12 +279,14 @@ BEGIN
 			SELECT pipeline_id FROM kafka.relay_heir JOIN kafka.pipeline_table USING (pipeline_id)
 			WHERE options ->> 'route' = 'outbox'
 				AND "table" IN (SELECT l.copy FROM kafka.relay_list_line(d -> 'oid', '{}') l));
-		IF d ? 'unwanted_before' AND NOT EXISTS (
+
+		-- If the lost relay has left no notes, then no table is mentioned, not even one whose events were all sent.
+		PERFORM kafka.relay_request_first_rows(copy) WHERE senders <> '{}'
+			AND (d ? 'unwanted_before' OR EXISTS (SELECT FROM kafka.relay_lost_note WHERE note ->> 'is' = 'copy'));
+		IF NOT d ? 'unwanted_before' OR EXISTS (
 			SELECT FROM kafka.relay_list_line(d -> 'oid', '{}') l JOIN kafka.relay_table t ON t."table" = l.copy
 				JOIN kafka.relay_lost_note ON (note ->> 'oid')::oid = t.source_oid)
 		THEN
-			PERFORM kafka.relay_request_first_rows(copy) WHERE senders <> '{}';
-		ELSE
 			PERFORM kafka.relay_warn(id, copy, 'skipped',
 				format('%s has come with rows while its relay was lost', copy), '{}')
 			FROM unnest(senders) id;

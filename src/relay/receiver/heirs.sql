@@ -7,7 +7,7 @@
 --
 --   kafka.relay_begin_heir()    in create_pipeline(): takes over the progress topic, transactional ids and masks
 --   kafka.relay_check_heir()    in the worker: holds the heir back if it differs, or if the source may be a clone
---   kafka.relay_finish_heir()   after the fence: stores the position, the warnings and the unfinished snapshots
+--   kafka.relay_finish_heir()   after the fence: stores the position, the warnings, the snapshots and a pause
 --
 -- Unless the user accepts a difference, an heir reveals no value that the notes show as hidden.  Where a topic may lack
 -- changes, the table gets a warning.
@@ -280,16 +280,6 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 $$;
 COMMENT ON FUNCTION kafka.relay_list_debts(kafka.pipeline) IS 'internal: the work that a lost pipeline has left';
 
--- Returns the heir's outboxes that owe their rows, and that the notes show as never sent.  Their snapshots repeat no
--- event.  kafka.relay_judge_new_tables() has the tables that the notes don't mention.
-CREATE FUNCTION kafka.relay_list_joining_outboxes(p kafka.pipeline) RETURNS SETOF regclass
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT copy FROM kafka.relay_list_debts(p) JOIN kafka.relay_table ON "table" = copy
-	WHERE is_outbox AND owes_rows AND source_oid IN (
-		SELECT id FROM kafka.relay_list_lost(p.name, 'copy') GROUP BY id HAVING NOT bool_or(note ? 'root'))
-$$;
-COMMENT ON FUNCTION kafka.relay_list_joining_outboxes(kafka.pipeline) IS 'internal: the outboxes that an heir adds';
-
 -- Returns the warnings with which an heir begins, one for each table and kind.  "gap" says why all tables may lack
 -- changes, or is null.  Kafka has the source's transactions before "sent".  If a warning has several causes, "why"
 -- tells the one with the lowest rank:
@@ -323,11 +313,8 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 		SELECT 2, root, kind, 'it had this warning when its relay was lost', NULL
 		FROM debts, jsonb_array_elements_text(note -> 'warnings') kind
 		UNION ALL
-		SELECT 3, root, CASE WHEN is_outbox THEN 'skipped' ELSE 'rows_missing' END,
-			'its snapshot had not ended when its relay was lost', CASE WHEN NOT is_outbox THEN copy END
-		FROM debts JOIN kafka.relay_table ON "table" = copy
-		WHERE owes_rows AND (note IS NOT NULL OR (is_outbox AND NOT adopted_shape ? 'new'))
-			AND copy NOT IN (SELECT kafka.relay_list_joining_outboxes(p))
+		SELECT 3, root, 'rows_missing', 'its snapshot had not ended when its relay was lost', copy
+		FROM debts WHERE note ? 'unfinished' AND owes_rows AND NOT is_outbox
 		UNION ALL
 		SELECT 3, root, 'renamed', format('it had the topic %s when its relay was lost', pair.lost -> 'topic'), NULL
 		FROM kafka.relay_pair_tables(p) pair
@@ -399,13 +386,18 @@ BEGIN
 		WHERE pipeline_id = id AND "table" = w.root AND kind = w.kind AND w.repair IS NOT NULL;
 	END LOOP;
 
-	-- Only unfinished snapshots begin again, and none of an outbox, which would repeat events.
-	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND NOT is_outbox)
+	-- Only unfinished snapshots begin again.  That of an outbox repeats the events that the lost pipeline has sent and
+	-- that the table still has, because neither the notes nor the progress record have a key at which it could go on.
+	PERFORM kafka.relay_set_snapshot(id, copy, owes_rows AND (note IS NOT NULL OR NOT is_outbox))
 	FROM kafka.relay_list_debts(p) WHERE is_leaf;
 	UPDATE kafka.snapshot SET cancelled = true
 	WHERE pipeline_id = id
 		AND "table" IN (SELECT copy FROM kafka.relay_list_debts(p) WHERE note ? 'cancelled' AND NOT owes_rows);
-	PERFORM kafka.relay_request_first_rows(copy) FROM kafka.relay_list_joining_outboxes(p) copy;
+
+	-- An outbox that the heir adds gets its first rows.  kafka.relay_judge_new_tables() has those without any note.
+	PERFORM kafka.relay_request_first_rows(copy) FROM kafka.relay_list_debts(p) JOIN kafka.relay_table ON "table" = copy
+	WHERE is_outbox AND owes_rows AND note IS NULL
+		AND source_oid IN (SELECT l.id FROM kafka.relay_list_lost(p.name, 'copy') l);
 
 	-- The comparisons of topics with the source that were pending must still be made.
 	INSERT INTO kafka.relay_comparison (pipeline_id, "table", attempts, trust)
@@ -420,5 +412,10 @@ BEGIN
 	UPDATE kafka.relay_heir
 	SET sent_lsn = least(sent, (adoption ->> 'trusted')::pg_lsn, (adoption ->> 'described')::pg_lsn), lsn_shift = shift
 	WHERE pipeline_id = id;
+
+	-- An heir can't be paused earlier, because the stream, and so each other pipeline, waits for its position.
+	UPDATE kafka.pipeline SET enabled = false, generation = generation + 1
+	WHERE pipeline_id = id
+		AND EXISTS (SELECT FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current AND note ? 'paused');
 END $$;
 COMMENT ON FUNCTION kafka.relay_finish_heir(integer, pg_lsn, bigint) IS 'internal: gives a pipeline its position';

@@ -192,7 +192,8 @@ sub await_notes
 	return;
 }
 
-# Kills the relay, and deletes its data directory unless the test wants the relay to come back.
+# Kills the relay, and deletes its data directory unless the test wants the relay to come back. Most tests
+# pause a pipeline only to make it lag, so the notes forget each pause unless the test passes "keeps_pauses".
 sub lose_relay
 {
 	my ($relay, $source, %o) = @_;
@@ -201,6 +202,13 @@ sub lose_relay
 	File::Path::remove_tree($relay->data_dir) unless $o{comes_back};
 	wait_until { !query($source, q(SELECT count(*) FROM pg_stat_activity WHERE application_name ~ 'kafka.relay')) }
 	"the end of the relay's sessions";
+	return if $o{keeps_pauses};
+	foreach my $notes (split /\n/, query($source, q(SELECT oid::regclass FROM pg_class
+		WHERE relname = 'message' AND relnamespace::regnamespace::text ^@ 'kafka_relay_')))
+	{
+		query($source, "UPDATE $notes SET body = body #- '{note, paused}' WHERE body -> 'note' ? 'paused'")
+		  if query($source, "SELECT count(*) FROM $notes WHERE body -> 'note' ? 'paused'");
+	}
 	return;
 }
 

@@ -127,7 +127,7 @@ is_deeply([ map { decode_json($_)->{value}{after} } split /\n/, $tail ], [ { id 
 	'tail prints lines of JSON, without the hidden column');
 like(run(qw(tail daily --topic daily_late.public.orders)), qr/^3: .*not a topic of/, 'tail reads only own topics');
 
-like(run(qw(pause daily)), qr/^0: .*empty volume/s, 'pause says what undoes it');
+like(run(qw(pause daily)), qr/^0: (?!.*WARNING).*kafka-relay resume daily/s, 'pause says what undoes it');
 query($source, 'INSERT INTO orders DEFAULT VALUES');
 restart(qr/agree with the file/);
 is(join(' ', map { $_->{paused} ? $_->{state} : '-' } @{ run_json('status')->{pipelines} }),
@@ -161,7 +161,7 @@ like(run(qw(dismiss daily --yes)), qr/^0: /, 'with a yes rule_lost is dismissed'
 is(query($relay, q(SELECT count(*) FROM kafka.warnings WHERE pipeline = 'daily')), 0, 'the warnings are gone');
 
 query($source, 'INSERT INTO orders DEFAULT VALUES');
-like(run(qw(drop daily_late --yes)), qr/^0: .*empty volume/s, 'drop says what undoes it');
+like(run(qw(drop daily_late --yes)), qr/^0: (?!.*WARNING).*kafka-relay recreate/s, 'drop says what undoes it');
 is(query($source, <<'SQL'), 'daily', 'after the drop a successor would miss no pipeline');
 SELECT body #>> '{note, pipeline}' FROM kafka_relay_daily.message
 WHERE body #>> '{note, is}' = 'pipeline' AND NOT body ? 'until'

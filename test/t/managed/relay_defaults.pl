@@ -33,16 +33,27 @@ my $refusal = qr/ERROR:  the source already has a relay "df", .*HINT:  Choose an
 sub list_objects
 {
 	return query($source, q(SELECT xmin::text FROM kafka_relay_df.message WHERE body #>> '{note, is}' = 'pipeline'
+			AND NOT body ? 'until'
 		UNION ALL SELECT xmin::text FROM pg_publication_rel
 		UNION ALL SELECT xmin::text FROM pg_proc WHERE pronamespace = 'kafka_relay_df'::regnamespace ORDER BY 1));
+}
+
+sub pause_first
+{
+	query($first, q(CALL kafka.pause('df')));
+	wait_until { query($source, q(SELECT count(*) FROM kafka_relay_df.message
+		WHERE NOT body ? 'until' AND body -> 'note' ? 'paused')) } 'the note of the pause';
+	return;
 }
 
 catch_up($first);
 await_notes($source);
 my $objects = list_objects();
 like(try_sql($second, $create_relay), $refusal, 'a second relay is refused while the first one streams');
-query($first, q(CALL kafka.pause('df')));
+is(list_objects(), $objects, 'that attempt has changed nothing at the source');
+pause_first();
 stop_applying($first, $source);
+$objects = list_objects();
 like(try_sql($second, $create_relay), $refusal, 'a relay with a free slot and a paused pipeline is alive too');
 is(query($second, 'SELECT count(*) FROM kafka.relays'), 0, 'the refused relay is gone');
 is(list_objects() . query($source, $claimed), $objects . $id, 'the refused relay has changed nothing at the source');
@@ -68,14 +79,18 @@ relay_becomes($first, qr/^running\|\|/, 'the first relay outlasts the second one
 # Only the relay's disk and the source's slot have the two updates when the relay is lost.
 catch_up($first);
 await_notes($source);
-query($first, q(CALL kafka.pause('df')));
+pause_first();
 query($source, "UPDATE orders SET state = '$_'") foreach qw(paid shipped);
 my $written = query($source, 'SELECT pg_current_wal_lsn()');
 relay_becomes($first, qr/^running\|the source keeps its WAL until pipeline "df"/, 'a paused pipeline holds the slot');
 is(query($source, "SELECT confirmed_flush_lsn < '$written' FROM pg_replication_slots"), 't',
 	'the source keeps the changes that Kafka lacks');
-lose_relay($first, $source, comes_back => 1);
+lose_relay($first, $source, comes_back => 1, keeps_pauses => 1);
 query($second, "$create_relay; $create_pipeline");
+wait_until { query($second, 'SELECT adoption IS NULL FROM kafka.relay') eq 't' } 'the end of the adoption';
+wait_until { pipeline_field($second, 'df', 'state') eq 'stopped' } 'the pause';
+is(list_states(), 'new open', 'the new relay keeps the pause');
+query($second, q(CALL kafka.resume('df')));
 catch_up($second);
 is(list_states(), 'new open paid shipped', 'the same calls replace the lost relay, and each change comes once');
 
