@@ -90,7 +90,7 @@ work_off_journal(bool preparing)
 		report_sent_columns();
 	tk_settle_late_masks();
 	tk_judge_predecessors();
-	tk_announce_repairs(tk_send_warning_messages(tk_is_repair_announced));
+	tk_report_warnings_and_repairs();
 	tk_check_productions();
 	XactReadOnly = read_only;
 }

@@ -26,6 +26,7 @@
 #include "review/repair_notice.h"
 #include "tables/leaves.h"
 #include "warnings/warning_hints.h"
+#include "warnings/warning_messages.h"
 #include "warnings/warnings.h"
 
 /* The hint names at most so many tables, and otherwise goes by the kinds alone. */
@@ -71,24 +72,6 @@ measure_leaf(Oid leaf)
 	return bytes;
 }
 
-/* Returns the kinds of those warnings whose own remedy the plan carries out. */
-static uint64
-find_settled_kinds(const TkRepairPlan *plan)
-{
-	uint64		kinds = 0;
-	ListCell   *lc;
-
-	foreach(lc, plan->warnings)
-	{
-		const char *remedy = tk_get_text(lfirst(lc), "remedy");
-		bool		needs_rows = remedy == NULL || strcmp(remedy, "repair") == 0 || strcmp(remedy, "resync") == 0;
-
-		if (needs_rows || (plan->deletes && strcmp(remedy, "delete_stale") == 0))
-			kinds |= TK_WARNING_BIT(tk_find_warning_kind(tk_get_text(lfirst(lc), "kind")));
-	}
-	return kinds;
-}
-
 static void
 add_plan(Repairs *repairs, const TkDefinition *d, const TkRepairPlan *plan)
 {
@@ -96,9 +79,8 @@ add_plan(Repairs *repairs, const TkDefinition *d, const TkRepairPlan *plan)
 
 	repairs->tables = lappend_oid(repairs->tables, plan->relid);
 	repairs->deletes |= plan->deletes;
-	repairs->settles |= find_settled_kinds(plan) != 0;
-	foreach(lc, plan->warnings)
-		repairs->kinds |= TK_WARNING_BIT(tk_find_warning_kind(tk_get_text(lfirst(lc), "kind")));
+	repairs->settles |= plan->settled_kinds != 0;
+	repairs->kinds |= plan->kinds;
 	foreach(lc, tk_sent_leaves_of(d, plan->relid))
 	{
 		repairs->bytes += measure_leaf(lfirst_oid(lc));
@@ -168,61 +150,38 @@ is_worth_announcing(int32 pipeline_id)
 	return copy.wanted && !copy.restored && (copy.state == TK_STATE_FAILED || !tk_state_is_sticky(copy.state));
 }
 
-static bool
-will_repair(const TkDefinition *d, const TkRepairPlan *plan)
-{
-	return plan->compares && plan->due_at != DT_NOEND && tk_is_comparable(d, plan->relid);
-}
-
-static void
-announce_tables(int32 pipeline_id, const List *tables)
+/* Returns the plans of those tables whose repairs are announced. */
+static List *
+plan_tables(int32 pipeline_id, const List *tables)
 {
 	const TkDefinition *d = tk_definition_by_id(pipeline_id);
-	Repairs		repairs = {0};
+	List	   *plans = NIL;
 	const ListCell *lc;
 
 	foreach(lc, tables)
 	{
 		TkRepairPlan plan = tk_plan_repair(pipeline_id, lfirst_oid(lc));
 
-		if (will_repair(d, &plan))
-			add_plan(&repairs, d, &plan);
+		if (plan.compares && plan.healing_kinds != 0 && tk_is_comparable(d, plan.relid))
+			plans = lappend(plans, memcpy(palloc(sizeof(plan)), &plan, sizeof(plan)));
 	}
-	if (repairs.tables != NIL)
-		report_repairs(NOTICE, d, &repairs);
+	return plans;
 }
 
 static void
-announce_pipeline(int32 pipeline_id, const List *notes)
+announce_plans(int32 pipeline_id, const List *plans)
 {
-	List	   *tables = NIL;
+	const TkDefinition *d = tk_definition_by_id(pipeline_id);
+	Repairs		repairs = {0};
 	const ListCell *lc;
 
-	foreach(lc, notes)
+	foreach(lc, plans)
 	{
-		if (((const TkNote *) lfirst(lc))->other == (Oid) pipeline_id)
-			tables = lappend_oid(tables, ((const TkNote *) lfirst(lc))->relid);
+		if (((const TkRepairPlan *) lfirst(lc))->pipeline_id == pipeline_id)
+			add_plan(&repairs, d, lfirst(lc));
 	}
-	if (is_worth_announcing(pipeline_id))
-		announce_tables(pipeline_id, tk_make_oid_set(tables));
-}
-
-bool
-tk_is_repair_announced(int32 pipeline_id, Oid table, TkWarningKind kind)
-{
-	const TkDefinition *d;
-	TkRepairPlan plan;
-	Privileged	saved;
-	bool		is_announced;
-
-	if ((TK_WARNING_BIT(kind) & tk_verifiable_kinds()) == 0 || !is_worth_announcing(pipeline_id))
-		return false;
-	tk_begin_section(&saved);
-	plan = tk_plan_repair(pipeline_id, table);
-	d = tk_definition_by_id(pipeline_id);
-	is_announced = will_repair(d, &plan) && (find_settled_kinds(&plan) & TK_WARNING_BIT(kind)) != 0;
-	tk_end_section(&saved);
-	return is_announced;
+	if (repairs.tables != NIL)
+		report_repairs(NOTICE, d, &repairs);
 }
 
 void
@@ -233,24 +192,60 @@ tk_announce_first_repairs(int32 pipeline_id)
 	if (!is_worth_announcing(pipeline_id))
 		return;
 	tk_begin_section(&saved);
-	announce_tables(pipeline_id, tk_list_tables_to_repair(pipeline_id));
+	announce_plans(pipeline_id, plan_tables(pipeline_id, tk_list_tables_to_repair(pipeline_id)));
 	tk_end_section(&saved);
 }
 
-void
-tk_announce_repairs(const List *notes)
+static List *
+list_noted_tables(int32 pipeline_id, const List *notes)
 {
+	List	   *tables = NIL;
+	const ListCell *lc;
+
+	foreach(lc, notes)
+	{
+		if (((const TkNote *) lfirst(lc))->other == (Oid) pipeline_id)
+			tables = lappend_oid(tables, ((const TkNote *) lfirst(lc))->relid);
+	}
+	return tk_make_oid_set(tables);
+}
+
+/* The plans outlast the section, because the WARNINGs go by the rights of the user. */
+static List *
+plan_noted_tables(int32 pipeline_id, const List *notes)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	Privileged	saved;
+	List	   *plans;
+
+	if (!is_worth_announcing(pipeline_id))
+		return NIL;
+	tk_begin_section(&saved);
+	MemoryContextSwitchTo(caller);
+	plans = plan_tables(pipeline_id, list_noted_tables(pipeline_id, notes));
+	tk_end_section(&saved);
+	return plans;
+}
+
+void
+tk_report_warnings_and_repairs(void)
+{
+	const List *notes = tk_list_notes(TK_NOTE_WARNING);
 	List	   *pipelines = NIL;
+	List	   *plans = NIL;
 	Privileged	saved;
 	const ListCell *lc;
 
-	if (notes == NIL || !message_level_is_interesting(NOTICE))
-		return;
-	foreach(lc, notes)
+	foreach(lc, notes != NIL && OidIsValid(tk_catalog_oid()) ? notes : NIL)
 		pipelines = list_append_unique_oid(pipelines, ((const TkNote *) lfirst(lc))->other);
+	foreach(lc, pipelines)
+		plans = list_concat(plans, plan_noted_tables((int32) lfirst_oid(lc), notes));
+	tk_send_warning_messages(plans);
+	if (plans == NIL)
+		return;
 	tk_begin_section(&saved);
 	foreach(lc, pipelines)
-		announce_pipeline((int32) lfirst_oid(lc), notes);
+		announce_plans((int32) lfirst_oid(lc), plans);
 	tk_end_section(&saved);
 }
 

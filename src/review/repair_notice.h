@@ -7,14 +7,13 @@
 
 #include "postgres.h"
 
-#include "base/warning_kinds.h"
 #include "warnings/repair_plan.h"
 
-/* Gives one NOTICE for each pipeline that will repair a table of these notes of the kind TK_NOTE_WARNING. */
-extern void tk_announce_repairs(const List *notes);
-
-/* Would that NOTICE cover this warning? */
-extern bool tk_is_repair_announced(int32 pipeline_id, Oid table, TkWarningKind kind);
+/*
+ * To be called before the commit or PREPARE.  Gives the transaction's WARNINGs, and then one NOTICE for each pipeline that
+ * will repair some of their tables.
+ */
+extern void tk_report_warnings_and_repairs(void);
 
 /* Gives the NOTICE for all warnings of a pipeline that has just started. */
 extern void tk_announce_first_repairs(int32 pipeline_id);

@@ -313,6 +313,27 @@ decide_time(TkRepairPlan *plan)
 	}
 }
 
+/* The alert KafkaTopicMayDiffer and the messages at a commit both go by this. */
+static void
+foresee_outcome(TkRepairPlan *plan)
+{
+	ListCell   *lc;
+
+	if (plan->awaits_relay)
+		plan->healing_kinds = plan->kinds;
+	if (!plan->compares || plan->due_at == DT_NOEND || plan->failures >= STUCK_ATTEMPT)
+		return;
+	plan->healing_kinds = plan->deletes ? plan->kinds : plan->kinds & ~TK_WARNINGS_OF_KEYS_ONLY;
+	foreach(lc, plan->warnings)
+	{
+		const char *remedy = tk_get_text(lfirst(lc), "remedy");
+		bool		needs_rows = remedy == NULL || strcmp(remedy, "repair") == 0 || strcmp(remedy, "resync") == 0;
+
+		if (needs_rows || (plan->deletes && strcmp(remedy, "delete_stale") == 0))
+			plan->settled_kinds |= get_kind(lfirst(lc)) & plan->healing_kinds;
+	}
+}
+
 static TkRepairPlan
 make_plan(const TkDefinition *d, Oid relid)
 {
@@ -331,6 +352,9 @@ make_plan(const TkDefinition *d, Oid relid)
 	decide_actions(&plan, &facts);
 	plan.signature = make_signature(&plan, &facts);
 	decide_time(&plan);
+	plan.pipeline_id = d->pipeline_id;
+	plan.kinds = facts.kinds;
+	foresee_outcome(&plan);
 	return plan;
 }
 
@@ -356,20 +380,7 @@ tk_find_repair_ban(const TkDefinition *d, Oid relid, bool deletes)
 uint64
 tk_find_healing_kinds(const TkDefinition *d, Oid relid)
 {
-	TkRepairPlan plan;
-	uint64		kinds = 0;
-	ListCell   *lc;
-
-	if (find_mode(d) == TK_AUTO_REPAIR_OFF || !d->enabled)
-		return 0;
-	plan = make_plan(d, relid);
-	foreach(lc, plan.warnings)
-		kinds |= get_kind(lfirst(lc));
-	if (plan.awaits_relay)
-		return kinds;
-	if (!plan.compares || plan.due_at == DT_NOEND || plan.failures >= STUCK_ATTEMPT)
-		return 0;
-	return plan.deletes ? kinds : kinds & ~TK_WARNINGS_OF_KEYS_ONLY;
+	return find_mode(d) != TK_AUTO_REPAIR_OFF && d->enabled ? make_plan(d, relid).healing_kinds : 0;
 }
 
 /* SQL: kafka.is_healing(pipeline_id integer, "table" oid, kind text) returns boolean */

@@ -22,10 +22,12 @@ typedef enum TkSparing
 
 typedef struct TkRepairPlan
 {
+	int32		pipeline_id;
 	Oid			relid;
 	List	   *warnings;		/* the rows of kafka.warning to act on; NIL: there is nothing to do */
 	bool		compares;		/* a repair can help, and so the table is read */
 	bool		is_silent;		/* the plan has only relid, and is for verify/silent.c */
+	const char *scratch_topic;	/* the plan has only this, and is for verify/scratch_topics.c; or NULL */
 	bool		awaits_relay;	/* another plan follows when the relay has compared the table */
 	bool		deletes;
 	bool		resends;		/* the repair may send all rows instead of comparing them */
@@ -38,6 +40,11 @@ typedef struct TkRepairPlan
 
 	int			failures;		/* failed attempts with this signature */
 	TimestampTz due_at;			/* DT_NOEND: no further attempt is planned */
+
+	/* What becomes of the warnings, as TK_WARNING_BIT()s.  Each set has the next one. */
+	uint64		kinds;			/* of all of them */
+	uint64		healing_kinds;	/* the repair may settle these, as by finding no stale key */
+	uint64		settled_kinds;	/* it carries out the remedy of these */
 } TkRepairPlan;
 
 /*
@@ -47,7 +54,7 @@ typedef struct TkRepairPlan
 extern List *tk_list_tables_to_repair(int32 pipeline_id);
 extern TkRepairPlan tk_plan_repair(int32 pipeline_id, Oid relid);
 
-/* Returns the kinds of the table's warnings that a repair is expected to settle, unless it has failed too often. */
+/* Returns healing_kinds of the table's plan.  d may be NULL. */
 extern uint64 tk_find_healing_kinds(const TkDefinition *d, Oid relid);
 
 /* Returns why a repair that a new warning asks for would not be made, or with "deletes" would delete no key; or NULL. */

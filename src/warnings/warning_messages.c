@@ -16,6 +16,7 @@
 
 #include "own_catalog/journal.h"
 #include "own_catalog/rows.h"
+#include "warnings/repair_plan.h"
 #include "warnings/warning_messages.h"
 
 /* A message has the reasons of so many further tables. */
@@ -125,9 +126,24 @@ compare_tables(const ListCell *a, const ListCell *b)
 	return (first > second) - (first < second);
 }
 
+static bool
+is_settled_by(const List *plans, const Message *message)
+{
+	const ListCell *lc;
+
+	foreach(lc, plans)
+	{
+		const TkRepairPlan *plan = lfirst(lc);
+
+		if (plan->pipeline_id == message->pipeline_id && plan->relid == message->table)
+			return (plan->settled_kinds & TK_WARNING_BIT(message->kind)) != 0;
+	}
+	return false;
+}
+
 /* Sends the messages with the pipeline and kind of the first one, and returns the others. */
 static List *
-send_first_kind(const List *messages, bool (*is_announced) (int32 pipeline_id, Oid table, TkWarningKind kind))
+send_first_kind(const List *messages, const List *announced)
 {
 	const Message *first = (const Message *) linitial(messages);
 	List	   *alike = NIL;
@@ -155,24 +171,23 @@ send_first_kind(const List *messages, bool (*is_announced) (int32 pipeline_id, O
 	if (valid == NIL)
 		return others;
 	shown = (Message *) linitial(valid);
-	if (!shown->has_first_step && is_announced(shown->pipeline_id, shown->table, shown->kind))
+	if (!shown->has_first_step && is_settled_by(announced, shown))
 		shown->hint = "Only if the warning outlasts the automatic repair, follow its hint in kafka.warnings.";
 	send_together(valid);
 	return others;
 }
 
-List *
-tk_send_warning_messages(bool (*is_announced) (int32 pipeline_id, Oid table, TkWarningKind kind))
+void
+tk_send_warning_messages(const List *announced)
 {
 	List	   *notes = tk_take_notes(TK_NOTE_WARNING);
 	List	   *messages = NIL;
 	ListCell   *lc;
 
 	if (notes == NIL || !OidIsValid(tk_catalog_oid()))
-		return NIL;
+		return;
 	foreach(lc, notes)
 		messages = lappend(messages, ((const TkNote *) lfirst(lc))->payload);
 	while (messages != NIL)
-		messages = send_first_kind(messages, is_announced);
-	return notes;
+		messages = send_first_kind(messages, announced);
 }

@@ -16,10 +16,10 @@ extern void tk_queue_warning_message(const TkDefinition *d, TkWarningKind kind, 
 									 const char *hint, bool own_remedy, bool has_first_step);
 
 /*
- * To be called before the commit or PREPARE.  Gives one WARNING for each pipeline and kind, and returns its notes.
- * is_announced: will a NOTICE say that the pipeline settles this warning by itself?  No hint proposes that then.
+ * To be called before the commit or PREPARE.  Gives one WARNING for each pipeline and kind.  announced: the plans
+ * (TkRepairPlan) of which a NOTICE will tell.  No hint proposes what these do.
  */
-extern List *tk_send_warning_messages(bool (*is_announced) (int32 pipeline_id, Oid table, TkWarningKind kind));
+extern void tk_send_warning_messages(const List *announced);
 
 /* Returns the rows of kafka.warning, as TkRow, that make up one row of the view. */
 extern List *tk_find_warnings(int32 pipeline_id, Oid table, TkWarningKind kind);
