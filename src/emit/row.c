@@ -292,7 +292,8 @@ deliver_mended(const TkDelivery *delivery, const TkRecord *records, int n, size_
 	if (reason != NULL)
 	{
 		tk_buffer_take_back(tk_append_buffer(), begin);
-		leave_out_mended(delivery->relid, delivery->op == 'd', reason);
+		if (OidIsValid(delivery->relid))
+			leave_out_mended(delivery->relid, delivery->op == 'd', reason);
 		return false;
 	}
 
@@ -317,6 +318,29 @@ emit_mended(const TkRowChange *row)
 	warn_of_lost_value(&row->change);
 }
 
+static void
+encode_tombstone(TkRecord *record)
+{
+	tk_emitted->sequence++;
+	tk_record_init(record, TK_NULL_SPAN, TK_NULL_SPAN);
+	if (tk_encode_options->metadata_headers)
+		tk_record_add_metadata(record, 'd', tk_encode_options, tk_emitted, tk_append_buffer());
+}
+
+/* Compaction compares bytes, and today's schema may give the key other ones. */
+static void
+set_key_bytes(TkRecord *records, int n, const TkMendKey *key)
+{
+	TkBuffer   *buffer = tk_append_buffer();
+
+	for (int i = 0; i < n; i++)
+	{
+		records[i].key.at = buffer->len;
+		records[i].key.len = key->len;
+	}
+	tk_buffer_append(buffer, key->bytes, key->len);
+}
+
 /* Returns the number of records.  A key that doesn't fit the table's present one gets a tombstone alone. */
 static int
 encode_stale_key(const TkChange *change, const TkMendKey *key, TkRecord *records)
@@ -327,10 +351,7 @@ encode_stale_key(const TkChange *change, const TkMendKey *key, TkRecord *records
 
 	if (n > 0)
 		return n;
-	tk_emitted->sequence++;
-	tk_record_init(&records[0], TK_NULL_SPAN, TK_NULL_SPAN);
-	if (tk_encode_options->metadata_headers)
-		tk_record_add_metadata(&records[0], 'd', tk_encode_options, tk_emitted, buffer);
+	encode_tombstone(records);
 	return 1;
 }
 
@@ -348,16 +369,25 @@ tk_emit_stale_key(const TkRowChange *row, const TkMendKey *key)
 		return 0;
 	delivery.partition = key->partition;
 	n = encode_stale_key(&row->change, key, records);
-
-	/* Compaction compares bytes, and today's schema may give the key other ones. */
-	for (int i = 0; i < n; i++)
-	{
-		records[i].key.at = buffer->len;
-		records[i].key.len = key->len;
-	}
-	tk_buffer_append(buffer, key->bytes, key->len);
+	set_key_bytes(records, n, key);
 	tk_check_buffer(buffer, row->change.relation, begin);
 	return deliver_mended(&delivery, records, n, begin) ? n : 0;
+}
+
+bool
+tk_emit_tombstone(const TkChangeId *id, TkTopicRoute *route, const TkMendKey *key)
+{
+	size_t		begin = tk_append_buffer()->len;
+	TkRecord	record;
+	TkDelivery	delivery = {
+		.id = id,.transaction = tk_emitted,.topic = route->to.topic,.route = route,.partition = key->partition
+	};
+
+	tk_emitted->xid = InvalidTransactionId;
+	encode_tombstone(&record);
+	set_key_bytes(&record, 1, key);
+	tk_check_buffer(tk_append_buffer(), NULL, begin);
+	return deliver_mended(&delivery, &record, 1, begin);
 }
 
 /* ----------------------------------------------------------------

@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "base/change_id.h"
+#include "emit/topics.h"
 #include "pipelines/repair_queue.h"
 #include "records/change.h"
 
@@ -30,6 +31,9 @@ extern void tk_emit_row(const TkRowChange *row);
  * number of records, or 0 if the delete is left out.
  */
 extern int	tk_emit_stale_key(const TkRowChange *row, const TkMendKey *key);
+
+/* The same in a topic that no table has, and by only a tombstone.  Returns false if that is left out. */
+extern bool tk_emit_tombstone(const TkChangeId *id, TkTopicRoute *route, const TkMendKey *key);
 
 /*
  * A change can't be decoded.  row->change.relation is NULL, or row->change.new has the columns of the key.  schema, table:

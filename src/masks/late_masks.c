@@ -9,12 +9,10 @@
  * (worker/old_records.c).  After a mask on the key or on partition_by no record replaces an old one.  Only
  * kafka.rebuild() helps then.
  *
- * Nothing replaces the records in a topic that the table has left, such as users_new after a swap.  So each such topic
- * has its own row of the warning, which stays until the topic is deleted.
+ * Nothing replaces the records in a topic that the table has left, as by a rename.  So each such topic has its own
+ * row of the warning, which stays until the topic is deleted.
  */
 #include "postgres.h"
-
-#include "utils/timestamp.h"
 
 #include "masks/late_masks.h"
 #include "publishing/definition_checks.h"
@@ -25,7 +23,6 @@
 #include "tables/table_topic.h"
 #include "topics/compaction.h"
 #include "topics/left_topics.h"
-#include "warnings/warning_messages.h"
 #include "warnings/warnings.h"
 
 /*
@@ -68,8 +65,7 @@ warn_of_left_topic(const TkSentTable *table, const char *topic, const char *colu
 
 	warning.reason = psprintf("former topic \"%s\" of table %s keeps its records from before the mask of %s until you "
 							  "delete that topic", topic, tk_qualified_name(table->relid), columns);
-	warning.hint = "No rebuild reaches that topic, so delete it unless another table uses it. "
-		"The option exclude, such as \".*_(new|old)\", keeps the new table of a swap from getting a topic.";
+	warning.hint = "No rebuild reaches that topic, so delete it unless another table uses it.";
 	tk_warn(table->d, &warning);
 }
 
@@ -78,7 +74,6 @@ tk_follow_late_masks(const TkSentTable *table, const char *topic, const List *co
 {
 	const TkDefinition *d = table->d;
 	TkWarning	warning = {.kind = TK_WARNING_LATE_MASK,.table = table->relid,.topic = topic};
-	TimestampTz now = GetCurrentTimestamp();
 	List	   *key = tk_parse_table_options(table->entry->options, d->name)->keys;
 	bool		is_left = strcmp(topic, tk_topic_of_table(d, table->relid, table->entry)) != 0;
 	bool		has_new_key = false;
@@ -95,7 +90,7 @@ tk_follow_late_masks(const TkSentTable *table, const char *topic, const List *co
 		has_new_key |= tk_has_column(key, name) || tk_has_column(table->entry->partition_by, name);
 	}
 
-	/* These come first, because they would replace the row of the present topic. */
+	/* These come first, because they would replace the row of the present topic, and the view shows the last. */
 	foreach(lc, tk_list_left_topics(d, table->relid))
 	{
 		if (strcmp(strVal(lfirst(lc)), topic) != 0)
@@ -105,14 +100,6 @@ tk_follow_late_masks(const TkSentTable *table, const char *topic, const List *co
 							  tk_qualified_name(table->relid), names->data,
 							  has_new_key ? ", whose keys no later record replaces" : "");
 	tk_warn(d, &warning);
-
-	/* The mask holds from the commit, and not from the transaction's start.  The view shows the latest row. */
-	foreach(lc, tk_find_warnings(d->pipeline_id, table->relid, TK_WARNING_LATE_MASK))
-	{
-		TimestampTz latest = (tk_load_traits(lfirst(lc)) & TK_TRAIT_LEFT_TOPIC) != 0 ? now - 1 : now;
-
-		(void) tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("latest", TimestampTzGetDatum(latest))));
-	}
 	tk_note_table_change();
 	if (!is_left && !has_new_key && key != NIL)
 		send_rows_again(table);

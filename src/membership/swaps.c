@@ -271,19 +271,25 @@ vacate(const TkDefinition *d, const TkTouched *table, bool sent)
 /*
  * A renamed table leaves its old topic, which consumers may still read, so the table gets a warning.  The exception is
  * a swap, in which orders_new becomes orders.  The table then loses its warnings about the topic of orders_new, because
- * stale keys in that topic must not keep the repair of orders from deleting.
+ * stale keys in that topic must not keep the repair of orders from deleting.  That topic is emptied instead.
  */
 static void
 leave_topic(const TkDefinition *d, const TkTouched *table, bool had_rows)
 {
-	const char *old_topic = pstrdup(tk_names_of_former_table(d, table->schema, table->name, NULL)->topic);
+	TkTopicName left = *tk_names_of_former_table(d, table->schema, table->name, NULL);
+	const char *old_topic = left.topic;
 
 	if (!will_take_over(d, table->relid) || tk_find_vacated(d, table->relid)->relid == table->relid)
 		tk_warn_of_left_topic(d, table->relid, table->schema, table->name,
 							  had_rows && !will_take_over(d, table->relid));
 	else if (strcmp(old_topic, tk_names_of_table(d, table->relid, NULL)->topic) != 0)
 	{
+		const char *given = tk_parse_table_options(tk_find_vacated(d, table->relid)->options, d->name)->topic;
+
 		tk_withdraw_warnings(d, table->relid, tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE), NIL);
+		if (had_rows || tk_find_written_topic(d, old_topic) != NULL)
+			tk_leave_scratch_topic(d, table->relid, &left,
+								   given != NULL ? given : tk_names_of_table(d, table->relid, NULL)->topic);
 
 		/* tk_list_left_topics() needs this row, which the worker stores only for automatic deletes. */
 		if (tk_options_of(d)->auto_repair != TK_AUTO_REPAIR_ALL && d->routing.naming.rules == NIL && had_rows)

@@ -63,7 +63,7 @@ extern XLogRecPtr tk_hold_pipeline(TkPipelineEntry *entry);
 /*
  * Has the keys deleted in the table's topic if the hold has lasted until now, and ends it.  n may be 0.  Returns a
  * position as above.  In the tally "sought" counts the keys whose deletes the worker has appended, and "found" the
- * records of these deletes.
+ * records of these deletes.  Without a table each key gets only a tombstone.
  */
 extern XLogRecPtr tk_mend_keys(TkPipelineEntry *entry, Oid table, const char *topic, const TkMendKey *keys, int n,
 							   TkMendTally *tally);

@@ -292,11 +292,33 @@ send_deletes_of(TkChunk *chunk, Relation rel, void *arg)
 	return TK_CHUNK_OK;
 }
 
+static void
+send_tombstones(void)
+{
+	TkChangeId	id = tk_mended_block_id(0);
+	const char *problem;
+	TkTopicRoute *route = tk_find_route(&id, tk_mend_load->topic, &problem);
+
+	if (problem != NULL)
+		return;
+	(void) tk_begin_block(id);
+	for (int i = 0; i < tk_mend_load->n; i++)
+	{
+		id.number = i;
+		tally.sought += tk_emit_tombstone(&id, route, &tk_mend_load->keys[i]);
+	}
+	tally.found = tally.sought;
+	tk_end_block();
+}
+
 void
 tk_send_stale_keys(void)
 {
 	if (tk_mend_load->n == 0)
 		return;
-	(void) tk_read_chunk(tk_mend_load->table, send_deletes_of, NULL);
+	if (OidIsValid(tk_mend_load->table))
+		(void) tk_read_chunk(tk_mend_load->table, send_deletes_of, NULL);
+	else
+		send_tombstones();
 	tk_store_noted_warnings();
 }

@@ -21,9 +21,12 @@ extern TkWarning tk_describe_left_topic(const TkDefinition *d, Oid relid, const 
  */
 extern void tk_warn_of_left_topic(const TkDefinition *d, Oid relid, const char *schema, const char *name, bool had_rows);
 
+/* The table leaves a topic, and takes over another table's.  Has the first one emptied if it was only a step to that. */
+extern void tk_leave_scratch_topic(const TkDefinition *d, Oid relid, const TkTopicName *left, const char *taken);
+
 /*
- * Returns the topics (String) that have records of the table from before a rename, a swap or a new option topic.
- * InvalidOid: of all tables that are sent.  This goes by kafka.written_tag.
+ * Returns the topics (String) that have records of the table from before a rename, a new option topic, or a swap
+ * whose scratch topic has not been emptied.  InvalidOid: of all tables that are sent.  This goes by kafka.written_tag.
  */
 extern List *tk_list_left_topics(const TkDefinition *d, Oid relid);
 

@@ -27,6 +27,7 @@
 #include "verify/attempts.h"
 #include "verify/auto_repair.h"
 #include "verify/give_way.h"
+#include "verify/scratch_topics.h"
 #include "verify/silent.h"
 #include "verify/tables.h"
 
@@ -109,6 +110,21 @@ drop_unfinished_tables(int32 pipeline_id, List *plans, int64 *next_us)
 	return plans;
 }
 
+/* These come last, so that one which keeps failing delays no table. */
+static List *
+add_scratch_topics(int32 pipeline_id, List *plans)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_list_topics_to_empty(pipeline_id))
+	{
+		TkRepairPlan plan = {.scratch_topic = strVal(lfirst(lc))};
+
+		plans = lappend(plans, memcpy(palloc(sizeof(plan)), &plan, sizeof(plan)));
+	}
+	return plans;
+}
+
 List *
 tk_await_due_repairs(int32 pipeline_id)
 {
@@ -119,6 +135,7 @@ tk_await_due_repairs(int32 pipeline_id)
 	tk_transaction_begin();
 	MemoryContextSwitchTo(tk_pipeline->context);
 	plans = drop_unfinished_tables(pipeline_id, list_due_plans(pipeline_id, &next_us), &next_us);
+	plans = add_scratch_topics(pipeline_id, plans);
 	tk_transaction_commit();
 	if (plans == NIL)
 		tk_schedule_repairer(next_us);
@@ -188,6 +205,17 @@ postpone_repairs(void)
 	tk_transaction_commit();
 }
 
+static void
+empty_topic(TkVerifyRequest *request, const char *topic)
+{
+	request->table = InvalidOid;
+	request->repair = true;
+	tk_begin_giving_way();
+	if (!tk_empty_scratch_topic(request, topic))
+		tk_schedule_repairer(tk_deadline_in(FAILED_LOOK_MS));
+	(void) tk_end_giving_way();
+}
+
 /* An attempt is also left without a result if its table has left the pipeline. */
 void
 tk_make_due_repairs(TkVerifyRequest *request, const List *plans)
@@ -197,9 +225,16 @@ tk_make_due_repairs(TkVerifyRequest *request, const List *plans)
 	tk_read_for_repair(true);
 	for (int next = 0; goes_on && next < list_length(plans);)
 	{
-		List	   *relids = begin_repairs(request, plans, &next);
+		const char *topic = ((const TkRepairPlan *) list_nth(plans, next))->scratch_topic;
+		List	   *relids;
 
-		if (relids == NIL)
+		if (topic != NULL)
+		{
+			empty_topic(request, topic);
+			next++;
+			continue;
+		}
+		if ((relids = begin_repairs(request, plans, &next)) == NIL)
 			continue;
 		tk_progress.repair = request->repair;
 		tk_publish_progress();

@@ -104,9 +104,8 @@ await_commits(void)
 	}
 }
 
-/* Waits until consumers see each transaction that has committed, also asynchronously. */
-static void
-await_pipeline(void)
+void
+tk_await_sent_commits(void)
 {
 	tk_enter_phase(TK_PHASE_PIPELINE);
 	InvalidateCatalogSnapshot();
@@ -132,7 +131,7 @@ begin_round(const List *group)
 		tk_await_group_snapshots(group);
 		tk_forget_catalog_caches();
 	}
-	await_pipeline();
+	tk_await_sent_commits();
 	foreach(lc, group)
 	{
 		TkComparison *c = tk_turn_to(lfirst(lc));
@@ -178,7 +177,7 @@ make_preview(const List *group)
 	c->is_previewing = false;
 	if (!tk_can_go_on(c))
 		return NIL;
-	await_pipeline();
+	tk_await_sent_commits();
 	return begin_round(group);
 }
 
@@ -205,7 +204,7 @@ make_round(const List *group)
 	}
 	if ((group = tk_list_going_on(group)) == NIL)
 		return;
-	await_pipeline();
+	tk_await_sent_commits();
 	tk_await_wanted_rows(group);
 	foreach(lc, group)
 		judge_round(tk_turn_to(lfirst(lc)));
@@ -217,7 +216,7 @@ tk_list_all_rows(TkComparison *c)
 	c->lacking_rows = tk_begin_items(TK_SORT_KB(c));
 	await_commits();
 	tk_read_compared_tables(list_make1(c));
-	await_pipeline();
+	tk_await_sent_commits();
 }
 
 /*

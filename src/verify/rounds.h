@@ -17,4 +17,7 @@ extern void tk_compare_in_rounds(const List *group);
 /* Puts all rows into c->lacking_rows without encoding them, and waits until their transactions have been sent. */
 extern void tk_list_all_rows(TkComparison *c);
 
+/* Waits until consumers see each transaction that has committed, also asynchronously. */
+extern void tk_await_sent_commits(void);
+
 #endif							/* TK_ROUNDS_H */

@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "common/hashfn.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "utils/snapmgr.h"
@@ -360,4 +361,31 @@ tk_find_written_keys(TkComparison *c, TkOffsets *read, bloom_filter *written)
 		bloom_add_element(written, (unsigned char *) key.hash, sizeof(key.hash));
 	}
 	tk_check_reader();
+}
+
+int64
+tk_read_raw_keys(TkComparison *c, TkItemSort *sort)
+{
+	const TkConsumed *record;
+	TkRawRecord raw;
+	int64		values = 0;
+
+	if (!begin_reading(c, &c->read))
+		return 0;
+	while ((record = read_record(c, &raw)) != NULL)
+	{
+		uint64		hash[2];
+		TkItem	   *item;
+
+		values += record->value != NULL;
+		if (sort == NULL || record->key == NULL)
+			continue;
+		for (int i = 0; i < (int) lengthof(hash); i++)
+			hash[i] = hash_bytes_extended((const unsigned char *) record->key, (int) record->key_len, i + 1);
+		item = tk_make_item(record->value != NULL ? TK_ITEM_RECORD : TK_ITEM_DELETE, (const uint32 *) hash, raw.key, NULL, 0);
+		item->place = pg_hton32(TK_ITEM_RECORD + (uint32) record->partition);
+		item->offset = pg_hton64((uint64) record->offset);
+		tk_add_item(sort, item);
+	}
+	return values;
 }

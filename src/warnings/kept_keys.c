@@ -12,6 +12,9 @@
  *
  * kafka.written_tag says which table has written each tag last.  So the worker stores an event when a tag passes to
  * another table, even if no session has noticed that.
+ *
+ * The new table of a swap leaves its first topic with an event of its own tag.  That row asks auto_repair to empty the
+ * topic (verify/scratch_topics.c).  To a table that comes to the topic first, it is like the event of a dropped table.
  */
 #include "postgres.h"
 
@@ -27,8 +30,12 @@
 #include "tables/table_topic.h"
 #include "warnings/kept_keys.h"
 
-/* Like TK_WHOLE_TOPIC, no table has this in the column "tag", because tags are made like the names of topics. */
+/* Like TK_WHOLE_TOPIC, no table has these in the column "tag", because tags are made like the names of topics. */
 #define ABSENT_TABLES "*"
+#define SCRATCH_TABLE "~"
+
+/* The earlier tables and keys of a scratch topic are those of earlier migrations, so these events protect nothing. */
+#define LOSSES_OF_SCRATCH (TK_LOSS_TABLE | TK_LOSS_UNLOGGED | TK_LOSS_KEY)
 
 /* These remove rows on purpose.  For table_gone the next table of the topic is the event. */
 #define KINDS_WITHOUT_LOSS \
@@ -321,6 +328,71 @@ tk_forget_kept_keys(const TkDefinition *d, Oid table, const char *topic, const L
 		foreach(lc, seen)
 		{
 			if (get_time(lfirst(lc)) == get_time(lfirst(row)))
+				(void) tk_delete_row(lfirst(row));
+		}
+	}
+}
+
+void
+tk_store_scratch_topic(const TkDefinition *d, const char *topic, Oid table)
+{
+	store_event(SHARE(d, topic, SCRATCH_TABLE), TK_LOSS_DROPPED, table, GetXLogInsertRecPtr());
+}
+
+/* Another table may have come and gone since the swap.  Its consumers may want to keep its rows. */
+static bool
+may_empty_topic(const TkDefinition *d, const TkRow *event)
+{
+	Share		share = SHARE(d, tk_get_text(event, "topic"), NULL);
+	Oid			table = DatumGetObjectId(tk_get_value(event, "table"));
+	int			allowed = tk_find_deletable_losses(d, OidIsValid(table) ? tk_load_table_entry(d, table) : NULL);
+
+	return (find_causes(share) & ~LOSSES_OF_SCRATCH & ~allowed) == 0 &&
+		judge_former_writers(find_rows("written_tag", share), table) == 0;
+}
+
+List *
+tk_list_scratch_topics(const TkDefinition *d)
+{
+	TkCell		of_scratch = TK_CELL("tag", CStringGetTextDatum(SCRATCH_TABLE));
+	List	   *topics = NIL;
+	ListCell   *lc;
+
+	if (tk_options_of(d)->auto_repair != TK_AUTO_REPAIR_ALL)
+		return NIL;
+	foreach(lc, tk_find_rows("kept_keys", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), of_scratch)))
+	{
+		if (may_empty_topic(d, lfirst(lc)))
+			topics = list_append_unique(topics, makeString(tk_get_text(lfirst(lc), "topic")));
+	}
+	return topics;
+}
+
+List *
+tk_find_scratch_rows(const TkDefinition *d, const char *topic)
+{
+	return list_concat(find_rows("kept_keys", SHARE(d, topic, NULL)), find_rows("written_tag", SHARE(d, topic, NULL)));
+}
+
+/* A row of kafka.written_tag has no time, which counts as 0. */
+static bool
+is_same_row(const TkRow *a, const TkRow *b)
+{
+	return get_time(a) == get_time(b) && !is_of_other(a, DatumGetObjectId(tk_get_value(b, "table")));
+}
+
+/* The rows that were not seen are those of a later table or swap. */
+void
+tk_forget_scratch_topic(const TkDefinition *d, const char *topic, const List *seen, bool is_empty)
+{
+	ListCell   *row;
+	const ListCell *lc;
+
+	foreach(row, is_empty ? tk_find_scratch_rows(d, topic) : find_rows("kept_keys", SHARE(d, topic, SCRATCH_TABLE)))
+	{
+		foreach(lc, seen)
+		{
+			if (is_same_row(lfirst(lc), lfirst(row)))
 				(void) tk_delete_row(lfirst(row));
 		}
 	}

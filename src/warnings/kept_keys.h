@@ -53,4 +53,17 @@ extern bool tk_has_topic_of_original(const TkDefinition *d, Oid table);
 extern List *tk_find_kept_keys(const TkDefinition *d, Oid table, const char *topic);
 extern void tk_forget_kept_keys(const TkDefinition *d, Oid table, const char *topic, const List *seen);
 
+/* The table leaves this topic by a swap, and nobody needs the records there. */
+extern void tk_store_scratch_topic(const TkDefinition *d, const char *topic, Oid table);
+
+/* Returns such topics (String) that the options and events allow to be emptied.  A table may have one of them again. */
+extern List *tk_list_scratch_topics(const TkDefinition *d);
+
+/*
+ * The first function returns what is stored about such a topic before it is read.  The second ends the request to empty
+ * it.  is_empty: no key is left, so the topic's other rows go too.
+ */
+extern List *tk_find_scratch_rows(const TkDefinition *d, const char *topic);
+extern void tk_forget_scratch_topic(const TkDefinition *d, const char *topic, const List *seen, bool is_empty);
+
 #endif							/* TK_KEPT_KEYS_H */

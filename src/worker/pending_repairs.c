@@ -31,6 +31,7 @@
 #include "protocol/outside.h"
 #include "registry/table_changes.h"
 #include "slots/wal_reader.h"
+#include "verify/scratch_topics.h"
 #include "warnings/kept_keys.h"
 #include "warnings/repair_plan.h"
 #include "worker/pending_repairs.h"
@@ -101,7 +102,8 @@ tk_has_repairable_warnings(void)
 	bool		found;
 
 	tk_transaction_begin();
-	found = tk_list_tables_to_repair(tk_pipeline->definition->pipeline_id) != NIL;
+	found = tk_list_tables_to_repair(tk_pipeline->definition->pipeline_id) != NIL ||
+		tk_list_topics_to_empty(tk_pipeline->definition->pipeline_id) != NIL;
 	(void) tk_catalog_commit();
 	return found;
 }

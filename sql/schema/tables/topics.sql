@@ -64,7 +64,8 @@ CREATE TABLE kafka.kept_keys (
 							-- 16 = "table" was unlogged at lsn, 32 = a new key, 64 = a dropped table
 	latest timestamptz NOT NULL,
 	tag text COLLATE "C" NOT NULL DEFAULT '',	-- the keys' value in a key_field; '' = all keys,
-							-- '*' = those of tables that come to the topic later
+							-- '*' = those of tables that come to the topic later,
+							-- '~' = "table" has left by a swap, so auto_repair empties the topic
 	"table" oid,
 	lsn pg_lsn
 );

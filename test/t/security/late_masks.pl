@@ -52,12 +52,13 @@ follow_warning_hint($node, 'logins', 'late_mask', [qr/rebuild/]);
 is(kinds_of($node, 'late', 'logins'), '', 'a rebuild ends it at once');
 unlike(join(' ', map { $_->{key} } consume('late.public.logins')), qr/ann/, '... and has removed the clear key');
 
-# A swap leaves the rows of its new table in the topic of that table's first name.
+# A swap leaves the rows of its new table in the topic of that table's first name, unless auto_repair empties it.
 foreach my $mode (qw(all off))
 {
 	my ($name, $kin) = ("heir_$mode", "kin_$mode");
 	my $left    = "$name.public.${kin}_new";
 	my $warning = "SELECT reason, hint FROM kafka.warnings WHERE pipeline = '$name' AND kind = 'late_mask'";
+	my $check   = "SELECT c FROM kafka.check('kafka', '$name') c";
 
 	query($node, "CREATE TABLE $kin (LIKE guests INCLUDING ALL); INSERT INTO $kin TABLE guests");
 	create_pipeline($node, $name, tables => [$kin],
@@ -66,8 +67,14 @@ foreach my $mode (qw(all off))
 	settle($node, $name);
 	query($node, "BEGIN; DROP TABLE $kin; ALTER TABLE ${kin}_new RENAME TO $kin; COMMIT");
 	settle($node, $name);
-	like(query($node, "SELECT c FROM kafka.check('kafka', '$name') c"), qr/former topics of tables: $left"/,
-		"with auto_repair $mode, check() names the topic that a swap has left");
+	if ($mode eq 'all')
+	{
+		wait_until { query($node, $check) !~ /former topics/ } 'the topic to be emptied';
+		is_deeply({ map { ($_->{key} => $_->{payload}) } consume($left) }, { '{"id":1}' => undef, '{"id":2}' => undef },
+			'each key in the topic that a swap has left ends with a tombstone');
+		next;
+	}
+	like(query($node, $check), qr/former topics of tables: $left"/, 'without auto_repair, check() names that topic');
 
 	query($node, qq(SELECT kafka.set_table('$name', '$kin', '{"mask": {"email": "omit"}}')));
 	like(query($node, $warning), qr/^topic "$name.public.$kin" .*\|Copies of the table keep an omitted column/,
@@ -75,7 +82,7 @@ foreach my $mode (qw(all off))
 	settle($node, $name);
 	like(warnings_of($node, "CALL kafka.rebuild('$name', '$kin')"), qr/former topic "$left"/,
 		'a rebuild names the former topic');
-	like(query($node, $warning), qr/^former topic "$left" .*\|.* delete it .* exclude/, '... whose warning stays');
+	like(query($node, $warning), qr/^former topic "$left" .*\|.* delete it /, '... whose warning stays');
 	KafkaRequest::delete_topic(broker(), $left) == 0 or die 'the topic stays';
 	wait_until { query($node, $warning) eq '' } 'the warning to end with the topic';
 }

@@ -1,0 +1,119 @@
+# The automatic repair empties the topic that the new table of a swap has left, and no other topic.
+use strict;
+use warnings;
+
+use AutoRepair;
+use KafkaRequest ();
+use Rebuild qw(commit_offsets commit_all_read list_ops await_notice);
+use Test::More;
+use TransactionalKafka;
+use Verify qw(plant);
+
+my $node = new_node('main', 'client_min_messages = notice');
+
+sub ops_of { return list_ops("scratch.public.$_[0]"); }
+
+sub run
+{
+	query($node, $_[0]);
+	return settle($node, 'scratch');
+}
+
+sub create_table
+{
+	my ($table, @ids) = @_;
+
+	return run("CREATE TABLE $table (id int PRIMARY KEY); INSERT INTO $table VALUES " . join ', ', map { "($_)" } @ids);
+}
+
+sub swap { return query($node, "BEGIN; DROP TABLE $_[0]; ALTER TABLE $_[0]_new RENAME TO $_[0]; COMMIT"); }
+
+sub list_requests { return query($node, q(SELECT topic FROM kafka.kept_keys WHERE tag = '~' ORDER BY 1)); }
+
+sub await_emptied
+{
+	my ($table) = @_;
+
+	return wait_until { list_requests() !~ /\.$table$/m } "the topic of $table to be emptied";
+}
+
+create_server($node);
+create_pipeline($node, 'scratch', options => { include => 'public[.].*', topic_partitions => 3 });
+
+create_table('orders', 1, 2);
+create_table('orders_new', 1, 2, 3);
+run('DELETE FROM orders_new WHERE id = 3');
+swap('orders');
+await_emptied('orders_new');
+is(ops_of('orders_new'), '-1 -2 -3 c1 c2 c3 d3', 'each living key of the scratch topic gets one tombstone');
+my %partitions;
+$partitions{"$_->{key} $_->{partition}"} = 1 foreach consume('scratch.public.orders_new');
+is(scalar keys %partitions, 3, '... in the partition that has the key');
+is_mirrored($node, 'scratch.public.orders', 'TABLE orders', 'the topic of the name has the rows');
+
+create_table('orders_new', 4);
+plant('scratch.public.orders_new', { key => '{"id":9}', value => '{"op":"x"}' });
+swap('orders');
+await_emptied('orders_new');
+is(ops_of('orders_new'), '-1 -2 -3 -4 c1 c2 c3 c4 d3 x9', "a second swap empties it again, but for another writer's key");
+
+create_table('crashed', 1);
+create_table('crashed_new', 1, 2);
+warnings_become($node, '', 'no other repair is left');
+set_failpoint($node, 'mend-keys-sent:wait');
+swap('crashed');
+wait_until { logged($node, qr/"mend-keys-sent" waits/) } 'the tombstones';
+crash($node);
+$node->start;
+set_failpoint($node, '');
+await_emptied('crashed_new');
+is(ops_of('crashed_new'), '-1 -2 c1 c2', 'a crash neither loses nor repeats a tombstone');
+
+create_table('raced', 1);
+create_table('raced_new', 1, 2);
+warnings_become($node, '', 'no other repair is left');
+my $log = -s $node->logfile;
+set_failpoint($node, 'mend-keys-found:wait');
+swap('raced');
+wait_until { logged($node, qr/"mend-keys-found" waits/, $log) } 'the keys';
+query($node, 'CREATE TABLE raced_new (id int PRIMARY KEY); INSERT INTO raced_new VALUES (2), (3)');
+set_failpoint($node, '');
+settle($node, 'scratch');
+my %last = map { ($_->{key} => $_->{payload}) } consume('scratch.public.raced_new');
+ok(defined $last{'{"id":2}'} && defined $last{'{"id":3}'}, 'a table that takes the name meanwhile keeps its rows');
+
+# These topics keep their rows.
+run(q(SELECT kafka.alter_pipeline('scratch', '{"auto_repair": "rows"}')));
+create_table($_, 1) foreach qw(plain spared spared_new retaken retaken_new main main_old last last_new);
+run('ALTER TABLE plain RENAME TO renamed');
+run('DROP TABLE main_old; ALTER TABLE main RENAME TO main_old');
+swap($_) foreach qw(spared retaken);
+run(q(SELECT kafka.alter_pipeline('scratch', '{"auto_repair": "all", "auto_delete": []}')));
+create_table('retaken_new', 2);
+run('DROP TABLE retaken_new');
+create_table('witness', 1);
+run('TRUNCATE witness');
+wait_until { ops_of('witness') eq '-1 c1 d1' } 'another repair';
+is(ops_of('spared_new'), 'c1', 'the topic stays while auto_delete lacks "dropped"');
+run(q(SELECT kafka.alter_pipeline('scratch', '{"auto_delete": null}')));
+swap('last');
+await_emptied($_) foreach qw(spared_new last_new);
+is(ops_of('spared_new'),  '-1 c1', '... and no longer');
+is(ops_of('plain'),       'c1',    'a plain rename deletes nothing');
+is(ops_of('main'),        'c1',    'nor does a table that takes the name of a dropped backup');
+is(ops_of('retaken_new'), 'c1 c2', 'nor is a topic emptied whose later table was dropped');
+
+# A rebuild has the pipeline's only place for comparisons.
+create_table('rebuilt', 1);
+commit_offsets(broker(), 'scratch-slow', 'scratch.public.rebuilt', map { $_ => 0 } 0 .. 2);
+my $call = background_sql($node, q(CALL kafka.rebuild('scratch', 'rebuilt')));
+await_notice($call, qr/waits for these consumer groups/);
+run('TRUNCATE last');
+wait_until { ops_of('last') =~ /d1/ } 'the repair';
+becomes($node, q(SELECT command, phase FROM kafka.stat_progress_verify), 'rebuild|waiting for consumer groups',
+	'other tables are repaired while a rebuild waits');
+commit_all_read(broker(), 'scratch-slow', 'scratch.public.rebuilt');
+$call->{run}->finish;
+is(ops_of('rebuilt'), 'r1', '... and the rebuild ends');
+
+done_testing();
