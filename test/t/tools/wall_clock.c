@@ -8,28 +8,42 @@
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
-#include <stdio.h>
+#include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/time.h>
 #include <time.h>
+#include <unistd.h>
+
+/* PostgreSQL's handler of SIGALRM tells the time, so this must not allocate memory, as fopen() would. */
+static long
+read_offset(void)
+{
+	const char *name = getenv("WALL_CLOCK");
+	int			saved_errno = errno;
+	int			file = name != NULL ? open(name, O_RDONLY | O_CLOEXEC) : -1;
+	char		text[32] = "";
+	long		offset = 0;
+
+	if (file >= 0)
+	{
+		if (read(file, text, sizeof(text) - 1) > 0)
+			offset = strtol(text, NULL, 10);
+		close(file);
+	}
+	errno = saved_errno;
+	return offset;
+}
 
 int
 gettimeofday(struct timeval *restrict now, void *restrict zone)
 {
-	const char *name = getenv("WALL_CLOCK");
-	FILE	   *file = name != NULL ? fopen(name, "r") : NULL;
 	struct timespec real;
 	Dl_info		caller;
-	long		offset = 0;
+	long		offset = read_offset();
 
 	(void) zone;
-	if (file != NULL)
-	{
-		if (fscanf(file, "%ld", &offset) != 1)
-			offset = 0;
-		fclose(file);
-	}
 	if (dladdr(__builtin_return_address(0), &caller) != 0 && strstr(caller.dli_fname, "librdkafka") != NULL)
 		offset = 0;
 	clock_gettime(CLOCK_REALTIME, &real);
