@@ -227,6 +227,21 @@ plan_noted_tables(int32 pipeline_id, const List *notes)
 	return plans;
 }
 
+static bool
+is_settled_by(const List *plans, int32 pipeline_id, Oid table, TkWarningKind kind)
+{
+	const ListCell *lc;
+
+	foreach(lc, plans)
+	{
+		const TkRepairPlan *plan = lfirst(lc);
+
+		if (plan->pipeline_id == pipeline_id && plan->relid == table)
+			return (plan->settled_kinds & TK_WARNING_BIT(kind)) != 0;
+	}
+	return false;
+}
+
 void
 tk_report_warnings_and_repairs(void)
 {
@@ -240,7 +255,7 @@ tk_report_warnings_and_repairs(void)
 		pipelines = list_append_unique_oid(pipelines, ((const TkNote *) lfirst(lc))->other);
 	foreach(lc, pipelines)
 		plans = list_concat(plans, plan_noted_tables((int32) lfirst_oid(lc), notes));
-	tk_send_warning_messages(plans);
+	tk_send_warning_messages(is_settled_by, plans);
 	if (plans == NIL)
 		return;
 	tk_begin_section(&saved);

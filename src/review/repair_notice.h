@@ -10,8 +10,8 @@
 #include "warnings/repair_plan.h"
 
 /*
- * To be called before the commit or PREPARE.  Gives the transaction's WARNINGs, and then one NOTICE for each pipeline that
- * will repair some of their tables.
+ * To be called before the commit or PREPARE.  Gives the transaction's WARNINGs, and then one NOTICE for each pipeline
+ * that will repair some of their tables.
  */
 extern void tk_report_warnings_and_repairs(void);
 

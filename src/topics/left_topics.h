@@ -21,7 +21,7 @@ extern TkWarning tk_describe_left_topic(const TkDefinition *d, Oid relid, const 
  */
 extern void tk_warn_of_left_topic(const TkDefinition *d, Oid relid, const char *schema, const char *name, bool had_rows);
 
-/* The table leaves a topic, and takes over another table's.  Has the first one emptied if it was only a step to that. */
+/* The table leaves a topic, and takes over another table's.  Has the first one emptied if it is a scratch topic. */
 extern void tk_leave_scratch_topic(const TkDefinition *d, Oid relid, const TkTopicName *left, const char *taken);
 
 /*

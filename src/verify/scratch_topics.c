@@ -98,7 +98,8 @@ send_batch(TkComparison *c, Batch *batch)
 	tk_await_position(tk_pipeline->name, tk_hold_pipeline(tk_verified_entry));
 	c->outdated = has_new_rows(c);
 	tk_await_position(tk_pipeline->name,
-					  tk_mend_keys(tk_verified_entry, InvalidOid, c->topic, batch->keys, c->outdated ? 0 : batch->n, &tally));
+					  tk_mend_keys(tk_verified_entry, InvalidOid, c->topic, batch->keys,
+								   c->outdated ? 0 : batch->n, &tally));
 	if (!c->outdated && (tally.sought != batch->n || tally.worker != tk_verified_entry->pid))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -133,7 +134,8 @@ delete_living_keys(TkComparison *c)
 	const TkItem *item = tk_next_sorted_item(c->items);
 
 	tk_enter_phase(TK_PHASE_DELETING);
-	batch->context = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka scratch keys", ALLOCSET_DEFAULT_SIZES);
+	batch->context = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka scratch keys",
+										   ALLOCSET_DEFAULT_SIZES);
 	while (item != NULL && !c->outdated)
 	{
 		TkItem	   *earlier = memcpy(palloc(VARSIZE(item)), item, VARSIZE(item));

@@ -382,7 +382,8 @@ tk_read_raw_keys(TkComparison *c, TkItemSort *sort)
 			continue;
 		for (int i = 0; i < (int) lengthof(hash); i++)
 			hash[i] = hash_bytes_extended((const unsigned char *) record->key, (int) record->key_len, i + 1);
-		item = tk_make_item(record->value != NULL ? TK_ITEM_RECORD : TK_ITEM_DELETE, (const uint32 *) hash, raw.key, NULL, 0);
+		item = tk_make_item(record->value != NULL ? TK_ITEM_RECORD : TK_ITEM_DELETE, (const uint32 *) hash,
+							raw.key, NULL, 0);
 		item->place = pg_hton32(TK_ITEM_RECORD + (uint32) record->partition);
 		item->offset = pg_hton64((uint64) record->offset);
 		tk_add_item(sort, item);

@@ -20,8 +20,8 @@ extern void tk_read_compared_topic(TkComparison *c);
 extern void tk_find_written_keys(TkComparison *c, TkOffsets *read, bloom_filter *written);
 
 /*
- * Reads on from c->read to the topic's end, and returns how many records are no tombstones.  "sort" may be NULL, or gets
- * an item for each record with a key.  These go by the key's bytes, as compaction does, and need no table.
+ * Reads on from c->read to the topic's end, and returns how many records are no tombstones.  "sort" may be NULL, or
+ * gets an item for each record with a key.  These go by the key's bytes, as compaction does, and need no table.
  */
 extern int64 tk_read_raw_keys(TkComparison *c, TkItemSort *sort);
 

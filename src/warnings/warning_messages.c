@@ -16,7 +16,6 @@
 
 #include "own_catalog/journal.h"
 #include "own_catalog/rows.h"
-#include "warnings/repair_plan.h"
 #include "warnings/warning_messages.h"
 
 /* A message has the reasons of so many further tables. */
@@ -126,24 +125,9 @@ compare_tables(const ListCell *a, const ListCell *b)
 	return (first > second) - (first < second);
 }
 
-static bool
-is_settled_by(const List *plans, const Message *message)
-{
-	const ListCell *lc;
-
-	foreach(lc, plans)
-	{
-		const TkRepairPlan *plan = lfirst(lc);
-
-		if (plan->pipeline_id == message->pipeline_id && plan->relid == message->table)
-			return (plan->settled_kinds & TK_WARNING_BIT(message->kind)) != 0;
-	}
-	return false;
-}
-
 /* Sends the messages with the pipeline and kind of the first one, and returns the others. */
 static List *
-send_first_kind(const List *messages, const List *announced)
+send_first_kind(const List *messages, TkIsSettled is_settled, const List *plans)
 {
 	const Message *first = (const Message *) linitial(messages);
 	List	   *alike = NIL;
@@ -171,14 +155,14 @@ send_first_kind(const List *messages, const List *announced)
 	if (valid == NIL)
 		return others;
 	shown = (Message *) linitial(valid);
-	if (!shown->has_first_step && is_settled_by(announced, shown))
+	if (!shown->has_first_step && is_settled(plans, shown->pipeline_id, shown->table, shown->kind))
 		shown->hint = "Only if the warning outlasts the automatic repair, follow its hint in kafka.warnings.";
 	send_together(valid);
 	return others;
 }
 
 void
-tk_send_warning_messages(const List *announced)
+tk_send_warning_messages(TkIsSettled is_settled, const List *plans)
 {
 	List	   *notes = tk_take_notes(TK_NOTE_WARNING);
 	List	   *messages = NIL;
@@ -189,5 +173,5 @@ tk_send_warning_messages(const List *announced)
 	foreach(lc, notes)
 		messages = lappend(messages, ((const TkNote *) lfirst(lc))->payload);
 	while (messages != NIL)
-		messages = send_first_kind(messages, announced);
+		messages = send_first_kind(messages, is_settled, plans);
 }

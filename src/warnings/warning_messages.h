@@ -15,11 +15,11 @@
 extern void tk_queue_warning_message(const TkDefinition *d, TkWarningKind kind, Oid table, const char *reason,
 									 const char *hint, bool own_remedy, bool has_first_step);
 
-/*
- * To be called before the commit or PREPARE.  Gives one WARNING for each pipeline and kind.  announced: the plans
- * (TkRepairPlan) of which a NOTICE will tell.  No hint proposes what these do.
- */
-extern void tk_send_warning_messages(const List *announced);
+/* Will a NOTICE say that one of these plans settles the warning?  No hint proposes that then. */
+typedef bool (*TkIsSettled) (const List *plans, int32 pipeline_id, Oid table, TkWarningKind kind);
+
+/* To be called before the commit or PREPARE.  Gives one WARNING for each pipeline and kind. */
+extern void tk_send_warning_messages(TkIsSettled is_settled, const List *plans);
 
 /* Returns the rows of kafka.warning, as TkRow, that make up one row of the view. */
 extern List *tk_find_warnings(int32 pipeline_id, Oid table, TkWarningKind kind);

@@ -55,7 +55,7 @@ create_table('orders_new', 4);
 plant('scratch.public.orders_new', { key => '{"id":9}', value => '{"op":"x"}' });
 swap('orders');
 await_emptied('orders_new');
-is(ops_of('orders_new'), '-1 -2 -3 -4 c1 c2 c3 c4 d3 x9', "a second swap empties it again, but for another writer's key");
+is(ops_of('orders_new'), '-1 -2 -3 -4 c1 c2 c3 c4 d3 x9', "a second swap empties it, but for another writer's key");
 
 create_table('crashed', 1);
 create_table('crashed_new', 1, 2);
