@@ -546,6 +546,8 @@ newest_checkpoint(int32 pipeline_id)
 /*
  * Tells the user which transactions the position skips or repeats, as far as
  * this server knows.  Decoding can't begin before the slot's position.
+ *
+ * After a lost slot, Kafka's record tells whether stale keys are real deletes, so the start decides (worker/outside.c).
  */
 static void
 explain_position(const TkDefinition *d, const TkState *state, XLogRecPtr lsn)
@@ -561,6 +563,8 @@ explain_position(const TkDefinition *d, const TkState *state, XLogRecPtr lsn)
 	XLogRecPtr	confirmed = InvalidXLogRecPtr;
 	XLogRecPtr	settled;
 	XLogRecPtr	start;
+	bool		keeps_keys = !state->started || state->sticky_state == NULL ||
+	tk_state_find(state->sticky_state) != TK_STATE_SLOT_LOST;
 
 	tk_execute(&statement, keys, NULL, false);
 	known = DatumGetLSN(tk_result_value(0, 1));
@@ -575,7 +579,7 @@ explain_position(const TkDefinition *d, const TkState *state, XLogRecPtr lsn)
 				(errmsg("pipeline \"%s\" gets a new replication slot", d->name),
 				 errdetail("Transactions that commit after " TK_LSN " and before the slot is ready are skipped, unless Kafka has them.",
 						   LSN_FORMAT_ARGS(settled))));
-		tk_warn_of_skipped(d, InvalidOid, true, "accept_position() has made a new slot");
+		tk_warn_of_skipped(d, InvalidOid, keeps_keys, "accept_position() has made a new slot");
 		return;
 	}
 	start = Max(lsn, confirmed);
@@ -591,7 +595,7 @@ explain_position(const TkDefinition *d, const TkState *state, XLogRecPtr lsn)
 				(errmsg("transactions that committed between " TK_LSN " and " TK_LSN " are sent again",
 						LSN_FORMAT_ARGS(start), LSN_FORMAT_ARGS(known))));
 	if (start > settled)
-		tk_warn_of_skipped(d, InvalidOid, true, "accept_position() has skipped transactions");
+		tk_warn_of_skipped(d, InvalidOid, keeps_keys, "accept_position() has skipped transactions");
 	else if (state->sticky_state != NULL && (tk_state_find(state->sticky_state) == TK_STATE_DIVERGED ||
 											 tk_state_find(state->sticky_state) == TK_STATE_FENCED))
 		tk_warn_of_skipped(d, InvalidOid, true, "accept_position() has overruled what Kafka says of its position");

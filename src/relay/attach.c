@@ -125,11 +125,30 @@ has_own_schema(const TkRelay *relay)
 }
 
 /*
- * A copy that somebody has dropped is created again.  renews_since: see renewal.c.  NULL: the source may have another
- * history than the topics.
+ * Has the source lost only the slot, and none of the transactions that the relay has applied?  That is so if the slot
+ * was invalidated in the same history, or is missing although the server has not restarted since the last heartbeat.
+ */
+static bool
+has_lost_only_slot(TkSource *source, const TkRelay *relay)
+{
+	TkTextRows	last = tk_relay_query("SELECT heartbeat ->> 'history', heartbeat ->> 'server' FROM kafka.relay",
+									  TK_NO_ARGS);
+
+	return tk_ask_source(source, relay,
+						 "SELECT true FROM (SELECT) r LEFT JOIN pg_replication_slots s "
+						 "ON slot_name = 'kafka_relay_NAME' AND database = current_database() "
+						 "WHERE kafka_relay_NAME.name_history() = $1 AND CASE WHEN slot_name IS NULL "
+						 "THEN kafka_relay_NAME.name_server() = $2 "
+						 "ELSE wal_status = 'lost' OR to_jsonb(s) ->> 'invalidation_reason' IS NOT NULL END",
+						 TK_ARGS(tk_text_at(last, 0, 0), tk_text_at(last, 0, 1))).nrows > 0;
+}
+
+/*
+ * A copy that somebody has dropped is created again.  renews_since: see renewal.c.  Without has_same_history the topics
+ * may have rows that the source has lost.
  */
 static void
-detach_copies(const TkRelay *relay, const char *renews_since)
+detach_copies(const TkRelay *relay, const char *renews_since, bool has_same_history)
 {
 	if (!has_own_schema(relay))
 		(void) tk_relay_query(psprintf(CREATE_OWN_SCHEMA, relay->prefix), TK_NO_ARGS);
@@ -141,7 +160,7 @@ detach_copies(const TkRelay *relay, const char *renews_since)
 	(void) tk_relay_query("UPDATE kafka.relay SET heartbeat = "
 						  "CASE WHEN $1 IS NOT NULL THEN jsonb_build_object('renews_since', $1) END",
 						  TK_ARGS(renews_since));
-	(void) tk_relay_query(renews_since != NULL ?
+	(void) tk_relay_query(has_same_history ?
 						  "SELECT kafka.relay_doubt(NULL, 'the relay has a new slot', kafka.relay_difference('changes'))" :
 						  "SELECT kafka.relay_doubt(NULL, 'the relay has a new slot', has_lost => true)", TK_NO_ARGS);
 	tk_relay_commit();
@@ -197,6 +216,17 @@ drop_types(const char *condition, int nargs, const char *const *args)
 								   condition), nargs, args);
 }
 
+/* A partition or child with a new file may have been truncated unseen.  Its topic is then the archive of its rows. */
+static void
+keep_truncated_keys(const char *message)
+{
+	(void) tk_relay_query("SELECT kafka.relay_doubt(ARRAY[t.\"table\"], 'the relay has a new slot', has_lost => true) "
+						  "FROM jsonb_array_elements($1::jsonb -> 'descriptions') d "
+						  "JOIN kafka.relay_table t ON t.source_oid = (d ->> 'oid')::oid "
+						  "WHERE NOT t.lost AND d -> 'file' <> t.description -> 'file' "
+						  "AND EXISTS (SELECT FROM pg_inherits WHERE inhrelid = t.\"table\")", TK_ARGS(message));
+}
+
 /* The source's transaction sees the catalog as of one position, so the stream goes on from these descriptions. */
 static void
 follow_catalog(TkSource *source, const TkRelay *relay)
@@ -219,6 +249,7 @@ follow_catalog(TkSource *source, const TkRelay *relay)
 	drop_copies(gone, TK_ARGS(objects));
 	for (int i = 0; i < messages.nrows; i++)
 	{
+		keep_truncated_keys(tk_text_at(messages, i, 0));
 		(void) tk_relay_query("SELECT kafka.relay_follow($1::jsonb)", TK_ARGS(tk_text_at(messages, i, 0)));
 		if ((i + 1) % COPIES_AT_ONCE == 0)
 			tk_relay_commit();
@@ -342,7 +373,7 @@ tk_adopt_relay(const TkRelay *relay)
 		(void) tk_try_subtransaction(read_timelines, &timelines);
 	tk_prove_relay_lost(source, relay);
 	tk_install_at_source(source, relay);
-	detach_copies(relay, NULL);
+	detach_copies(relay, NULL, false);
 	lost = tk_ask_source(source, relay, "SELECT * FROM kafka_relay_NAME.adopt($1)", TK_ARGS(relay->id));
 	notes = tk_text_at(lost, 0, 1);
 	is_released = inherit_release(relay, notes);
@@ -377,7 +408,7 @@ tk_prepare_renewed_stream(const TkRelay *relay, const char *since)
 	XLogRecPtr	start;
 
 	tk_install_at_source(source, relay);
-	detach_copies(relay, since);
+	detach_copies(relay, since, since != NULL || (!relay->is_released && has_lost_only_slot(source, relay)));
 	tk_stop_subscription(relay);
 	tk_drop_source_slot(source, relay);
 	publish_tables(source, relay);

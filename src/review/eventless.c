@@ -153,19 +153,17 @@ tk_warn_of_eventless(const TkDefinition *d, const List *events, const List *trun
 
 /*
  * Stores a warning for each table, but the client gets only one WARNING for all tables, and one for all outboxes, which
- * have another remedy.  reported[] says which of the two it has got.
+ * have another remedy.  reported[] says which of the two it has got.  The caller protects the keys.
  */
 static void
 warn_of_gap(const TkSentTable *table, TkWarningKind kind, const char *what, bool *reported)
 {
 	bool		outbox = table->entry->outbox;
-	TkWarning	warning = {.kind = outbox ? TK_WARNING_SKIPPED : kind,.table = table->relid};
+	TkWarning	warning = {.kind = outbox ? TK_WARNING_SKIPPED : kind,.table = table->relid,.loses_no_rows = true};
 
 	/* If the topic turns out to be empty, the snapshot makes it equal to the table, and the warning can go. */
 	if (warning.kind == TK_WARNING_REPLACED && table->options->snapshot)
 		warning.members = TK_PRESUMED_USE;
-	if (!outbox)
-		tk_keep_keys(table->d, table->relid, TK_LOSS_HISTORY);
 	if ((table->entry->ignored_warnings & TK_WARNING_BIT(warning.kind)) != 0)
 		return;
 	warning.reason = psprintf(outbox ? "Kafka may lack events of outbox %s, because %s" :
@@ -176,26 +174,54 @@ warn_of_gap(const TkSentTable *table, TkWarningKind kind, const char *what, bool
 	reported[outbox] = true;
 }
 
-void
-tk_warn_of_skipped(const TkDefinition *d, Oid relid, bool deletes, const char *what)
+/* Returns the sent tables that have the rows of this one, or all if it is invalid. */
+static List *
+list_concerned_tables(const TkDefinition *d, Oid relid)
 {
-	List	   *relids = OidIsValid(relid) ? tk_tables_above(list_make1_oid(relid)) : tk_published_oids(d);
+	List	   *tables = tk_find_sent_tables(d, OidIsValid(relid) ? tk_tables_above(list_make1_oid(relid)) :
+											 tk_published_oids(d));
+	ListCell   *lc;
+
+	foreach(lc, tables)
+	{
+		if (OidIsValid(relid) && !tk_sends_rows_of(lfirst(lc), relid))
+			tables = foreach_delete_current(tables, lc);
+	}
+	return tables;
+}
+
+/* A table that isn't sent now gets no warning.  But it may return to its topic, so its keys are protected too. */
+void
+tk_keep_keys_of_other_history(const TkDefinition *d, Oid relid)
+{
+	ListCell   *lc;
+
+	tk_keep_keys_of_vacated(d, OidIsValid(relid) ? tk_tables_above(list_make1_oid(relid)) : NIL, TK_LOSS_HISTORY);
+	if (!OidIsValid(relid))
+		tk_keep_keys_of_former_topics(d, NIL);
+	foreach(lc, list_concerned_tables(d, relid))
+	{
+		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
+
+		if (!table->entry->outbox)
+			tk_keep_keys(d, table->relid, TK_LOSS_HISTORY);
+	}
+}
+
+void
+tk_warn_of_skipped(const TkDefinition *d, Oid relid, bool keeps_keys, const char *what)
+{
 	bool		reported[2] = {false, false};
 	ListCell   *lc;
 
-	/*
-	 * A table that isn't sent now gets no warning.  But it may return to its topic, so its keys are protected.
-	 */
-	tk_keep_keys_of_vacated(d, OidIsValid(relid) ? relids : NIL, TK_LOSS_HISTORY);
-	if (!OidIsValid(relid))
-		tk_keep_keys_of_former_topics(d, NIL);
-	foreach(lc, tk_find_sent_tables(d, relids))
+	if (keeps_keys)
+		tk_keep_keys_of_other_history(d, relid);
+	foreach(lc, list_concerned_tables(d, relid))
 	{
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
-		bool		stale = deletes && (table->operations & (TK_OP_DELETE | TK_OP_TRUNCATE)) != 0;
+		bool		stale = (table->operations & (TK_OP_DELETE | TK_OP_TRUNCATE)) != 0;
 
-		if (!OidIsValid(relid) || tk_sends_rows_of(table, relid))
-			warn_of_gap(table, stale ? TK_WARNING_SKIPPED : TK_WARNING_ROWS_MISSING, what, reported);
+		warn_of_gap(table, stale ? TK_WARNING_SKIPPED : TK_WARNING_ROWS_MISSING, what, reported);
 	}
 }
 
@@ -207,9 +233,8 @@ tk_warn_of_restored(const TkDefinition *d)
 	bool		reported[2] = {false, false};
 	ListCell   *lc;
 
-	tk_keep_keys_of_vacated(d, NIL, TK_LOSS_HISTORY);
-	tk_keep_keys_of_former_topics(d, NIL);
-	foreach(lc, tk_find_sent_tables(d, tk_published_oids(d)))
+	tk_keep_keys_of_other_history(d, InvalidOid);
+	foreach(lc, list_concerned_tables(d, InvalidOid))
 	{
 		const TkSentTable *table = (const TkSentTable *) lfirst(lc);
 
@@ -217,7 +242,5 @@ tk_warn_of_restored(const TkDefinition *d)
 			warn_of_gap(table, TK_WARNING_REPLACED, what, reported);
 		else if (!table->options->snapshot)
 			warn_of_gap(table, TK_WARNING_ROWS_MISSING, what, reported);
-		else
-			tk_keep_keys(d, table->relid, TK_LOSS_HISTORY);
 	}
 }

@@ -26,8 +26,11 @@ typedef struct TkEventless
  */
 extern void tk_warn_of_eventless(const TkDefinition *d, const List *events, const List *truncated);
 
-/* The pipeline skips changes of a table, or of any table if relid is invalid.  deletes: they may include deletes. */
-extern void tk_warn_of_skipped(const TkDefinition *d, Oid relid, bool deletes, const char *what);
+/* The topic of a table, or of any table if relid is invalid, may have the only copy of rows.  These must stay. */
+extern void tk_keep_keys_of_other_history(const TkDefinition *d, Oid relid);
+
+/* The pipeline skips changes of such tables.  Without keeps_keys a later step decides on the function above. */
+extern void tk_warn_of_skipped(const TkDefinition *d, Oid relid, bool keeps_keys, const char *what);
 
 /* For resume() of a restored or cloned pipeline, whose topics may have what the original has sent since the backup. */
 extern void tk_warn_of_restored(const TkDefinition *d);

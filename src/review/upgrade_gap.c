@@ -9,6 +9,9 @@
  * kafka.resume() searches for such tables, so that its caller gets the WARNINGs.  The worker searches again in the
  * transaction that stores the new slot, so no write falls between the search and the slot, and no crash loses the
  * warnings.
+ *
+ * The start proves by Kafka's record that this server continues the old one, so stale keys are real deletes.  If it
+ * doesn't, the pipeline stops, and accept_position() protects the keys.
  */
 #include "postgres.h"
 
@@ -62,15 +65,15 @@ tk_warn_of_upgrade_gap(const TkDefinition *d)
 
 	if (!tk_was_drained(d->pipeline_id))
 	{
-		tk_warn_of_skipped(d, InvalidOid, true, "pg_upgrade has lost the changes that the old server had not sent");
+		tk_warn_of_skipped(d, InvalidOid, false, "pg_upgrade has lost the changes that the old server had not sent");
 		return false;
 	}
 	if (!has_counted_all_writes(d))
 	{
-		tk_warn_of_skipped(d, InvalidOid, true, "it may have been changed between pg_upgrade and the pipeline's start");
+		tk_warn_of_skipped(d, InvalidOid, false, "it may have been changed between pg_upgrade and the pipeline's start");
 		return true;
 	}
 	foreach(lc, find_written_tables(d))
-		tk_warn_of_skipped(d, lfirst_oid(lc), true, "it was changed between pg_upgrade and the pipeline's start");
+		tk_warn_of_skipped(d, lfirst_oid(lc), false, "it was changed between pg_upgrade and the pipeline's start");
 	return true;
 }

@@ -40,6 +40,7 @@
 #include "emit/written_tables.h"
 #include "launcher/subscriptions.h"
 #include "launcher/upgraded.h"
+#include "own_catalog/rows.h"
 #include "pipelines/definitions.h"
 #include "produce/produce.h"
 #include "protocol/committable.h"
@@ -437,9 +438,10 @@ tk_catalog_slot(uint64_t position)
 {
 	tk_catalog_begin();
 
-	/* The former slot may have been lost only after accept_position() had looked at it. */
+	/* The former slot may have been lost only after accept_position() had looked.  judge_history() keeps keys. */
 	if (tk_pipeline->accepting && tk_pipeline->slot_created)
-		tk_warn_of_skipped(tk_pipeline->definition, InvalidOid, true, "accept_position() has made a new slot");
+		tk_warn_of_skipped(tk_pipeline->definition, InvalidOid, !tk_pipeline->remembered.started,
+						   "accept_position() has made a new slot");
 	else if (tk_pipeline->slot_left_behind)
 		(void) tk_warn_of_upgrade_gap(tk_pipeline->definition);
 	if (!tk_state_slot_created(pipeline_id(), tk_pipeline->progress_topic, position))
@@ -490,9 +492,34 @@ tk_catalog_adopt(int64_t checkpoint_id, uint64_t end_lsn)
 	tk_committable_adopt(pipeline_id(), retained(), checkpoint_id, end_lsn, tk_pipeline->remembered.timeline);
 }
 
+/* Has this server prepared the newest checkpoint that Kafka holds, on its present timeline? */
+static bool knows_held_checkpoint;
+
+/*
+ * A checkpoint's row is durable before Kafka commits.  So if the record is of one of our starts and we have its row,
+ * this server has each transaction that Kafka has, and each stale key is a real delete.  Otherwise accept_position()
+ * may follow a restore or a failover, and the topics may have the only copies of rows.  A first start, such as an
+ * heir's, judges its topics itself.
+ */
+static void
+judge_history(uint64_t instance_of_record)
+{
+	const TkPipeline *p = tk_pipeline;
+	TkProgress	record = {.instance = instance_of_record};
+
+	if (p->accepting && p->remembered.started &&
+		!(knows_held_checkpoint && tk_knows_instance(&record, &p->remembered)))
+		tk_keep_keys_of_other_history(p->definition, InvalidOid);
+}
+
 void
 tk_catalog_settle(int64_t held, bool redriven, const char *reason)
 {
+	const TkRow *row = !tk_pipeline->accepting ? NULL :
+	tk_find_row("checkpoint", TK_CELLS(TK_OF_PIPELINE(pipeline_id()), TK_CELL("checkpoint_id", Int64GetDatum(held))));
+
+	knows_held_checkpoint = row != NULL && strcmp(tk_get_text(row, "state"), "aborted") != 0 &&
+		(TimeLineID) DatumGetInt32(tk_get_value(row, "timeline")) == tk_pipeline->remembered.timeline;
 	tk_committable_settle(pipeline_id(), held, tk_slot_position(), redriven, tk_pipeline->accepting || tk_pipeline->slot_left_behind,
 						  tk_pipeline->accepting ? "kafka.accept_position() went on without it" :
 						  tk_pipeline->slot_left_behind ? "pg_upgrade has not brought its WAL" : reason);
@@ -507,6 +534,7 @@ tk_catalog_arrange(void)
 void
 tk_catalog_instances(const uint64_t instances[2])
 {
+	judge_history(instances[0]);
 	tk_state_instances(pipeline_id(), instances, tk_pipeline->prefix, tk_pipeline->pool_size);
 }
 

@@ -283,6 +283,8 @@ is(query($new, q(SELECT string_agg("table"::text, ' ' ORDER BY "table"::text) FR
 		  . q(WHERE kind = 'skipped' AND pipeline <> 'half_copied')),
 	$keeps_slots ? '' : 'indexed rested spot_values',
 	'the tables of a paused pipeline and those that were written to too early have a warning, and no others');
+is(query($new, q(SELECT count(*) FROM kafka.kept_keys WHERE topic ~ 'rested|spot_values')), 0,
+	'the upgrade loses no row, so an automatic repair may delete their stale keys');
 is(query($new, $identity) =~ s/half_copied [^,]*, //r, $was =~ s/half_copied [^,]*, //r, 'the pipelines are the same, with their progress topics');
 
 my $next = $sold[-1] + 1;

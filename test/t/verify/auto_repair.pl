@@ -321,8 +321,37 @@ $open->quit;
 #
 # accept_position()
 #
-create_tables(qw(absent removed));
+sub accept_lost_slot
+{
+	$node->psql('postgres', q(CALL kafka.resume('auto')), stderr => \my $errors);
+	wait_for_state($node, 'auto', 'slot_lost');
+	return query($node, q(CALL kafka.accept_position('auto', pg_current_wal_flush_lsn())));
+}
+
+create_tables(qw(absent removed gapped));
+query($node, <<'SQL');
+CREATE TABLE shelved (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE shelved_1 PARTITION OF shelved FOR VALUES IN (1);
+INSERT INTO shelved VALUES (1);
+SQL
 settle($node, 'auto');
+query($node, <<'SQL');
+CALL kafka.pause('auto');
+DELETE FROM gapped WHERE id = 1;
+DROP TABLE shelved_1;
+SELECT pg_drop_replication_slot(slot_name) FROM kafka.pipelines;
+SQL
+accept_lost_slot();
+becomes($node, <<'SQL', 'shelved|t', 'a lost slot in the same history leaves only the keys of a dropped partition');
+SELECT "table", auto_repair LIKE '%lacks "partition_removed"' FROM kafka.warnings
+WHERE kind = 'skipped' AND "table"::text IN ('gapped', 'shelved')
+SQL
+is(count_deletes('gapped') . count_deletes('shelved'), '10', '... so a row of the gap gets its delete');
+becomes($node, 'SELECT count(*) FROM kafka.warnings WHERE auto_repair IS NULL OR retry_at IS NOT NULL', 0,
+	'the repairs end');
+query($node, q(SELECT kafka.dismiss_warnings('auto')));
+
+# Without its progress record, nothing proves that Kafka has this server's history.
 query($node, <<'SQL');
 SELECT kafka.alter_pipeline('auto', '{"include": "public[.](swapped|absent)"}');
 ALTER TABLE absent RENAME TO away;
@@ -333,9 +362,8 @@ DELETE FROM swapped;
 INSERT INTO swapped VALUES (3, 'skipped');
 SELECT pg_drop_replication_slot(slot_name) FROM kafka.pipelines;
 SQL
-$node->psql('postgres', q(CALL kafka.resume('auto')), stderr => \my $errors);
-wait_for_state($node, 'auto', 'slot_lost');
-query($node, q(CALL kafka.accept_position('auto', pg_current_wal_flush_lsn())));
+KafkaRequest::delete_topic(broker(), pipeline_field($node, 'auto', 'progress_topic')) == 0 or die 'the topic stays';
+accept_lost_slot();
 warnings_become($node, qr/\Aswapped skipped: stale keys stay, .* skipped transactions\z/,
 	'after accept_position() not even auto_delete lets keys go');
 is(verification($node, 'auto', 'swapped'), 'different: 1 matching, 1 stale, 1 repaired', '... but rows are sent');

@@ -4,6 +4,7 @@ use warnings;
 
 use AutoRepair;
 use JSON::PP ();
+use KafkaRequest ();
 use RecordBytes qw(read_bytes escape);
 use SchemaRegistry;
 use Test::More;
@@ -242,6 +243,7 @@ SELECT kafka.remove_table('$name', 'b.orders');
 CALL kafka.pause('$name');
 SELECT pg_drop_replication_slot(slot_name) FROM kafka.pipelines WHERE pipeline = '$name';
 SQL
+KafkaRequest::delete_topic(broker(), pipeline_field($node, $name, 'progress_topic')) == 0 or die 'the topic stays';
 $node->psql('postgres', "CALL kafka.resume('$name')", stderr => \my $errors);
 wait_for_state($node, $name, 'slot_lost');
 query($node, <<"SQL");
@@ -250,6 +252,6 @@ SELECT kafka.add_table('$name', 'b.orders', '{"auto_delete": ["replaced"]}');
 BEGIN; SELECT kafka.dismiss_warnings('$name'); TRUNCATE b.orders; COMMIT;
 SQL
 warnings_become($node, qr/^b.orders truncated: stale keys stay.*skipped transactions/m,
-	'a tenant that was absent during accept_position() keeps its keys');
+	'a tenant that was absent when accept_position() could not prove the history keeps its keys');
 
 done_testing();
