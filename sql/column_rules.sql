@@ -241,7 +241,7 @@ TABLE kept;
 SELECT FROM set_rules('[{"pattern": ".*\\.total", "mask": "omit"}]');
 TABLE kept;
 ROLLBACK;
--- Rules that stay the same change no kept mask. A mask that was taken off doesn't return by a swap.
+-- The stricter rule for a new name wins over a kept truncate. A mask that was taken off doesn't return by a swap.
 BEGIN;
 ALTER TABLE orders ADD card text;
 ALTER TABLE orders RENAME card TO total;

@@ -96,16 +96,14 @@ GRANT SELECT ON kafka.pipeline_home TO PUBLIC;
 INSERT INTO kafka.pipeline_home
 SELECT pipeline_id, progress_topic FROM kafka.pipeline_state WHERE started AND progress_topic IS NOT NULL;
 
--- A dump has the row of a removed child, which would otherwise be sent as its parent after the restore.
-SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline_table', $$WHERE (dropped_at IS NULL OR options ? 'mask'
-	OR "table" IN (SELECT inhrelid FROM pg_catalog.pg_inherits JOIN pg_catalog.pg_class c ON c.oid = inhrelid
-		WHERE NOT c.relispartition))
-AND "table" IN (SELECT oid FROM pg_catalog.pg_class) AND (pipeline_id, "table"::oid) IN (WITH RECURSIVE
-	sent(id, oid) AS (SELECT pipeline_id, t."table"::oid FROM kafka.pipeline_table t JOIN kafka.pipeline p
-		USING (pipeline_id) WHERE (t.dropped_at IS NULL OR t.kept_hidden IS NOT NULL) AND NOT p.dropping),
-	above AS (TABLE sent UNION SELECT id, inhparent FROM above JOIN pg_catalog.pg_inherits ON inhrelid = oid),
-	below AS (TABLE sent UNION SELECT id, inhrelid FROM below JOIN pg_catalog.pg_inherits ON inhparent = oid)
-	TABLE above UNION TABLE below)$$);
+-- A table that is no part of its pipeline has its row in a dump if it hides anything, because it may join later.  A
+-- removed child has its row there too, or it would be sent as its parent after the restore.
+SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline_table', $$WHERE "table" IN (
+	SELECT oid FROM pg_catalog.pg_class)
+AND pipeline_id IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping)
+AND (dropped_at IS NULL OR options ?| '{mask,columns,where}' OR "table" IN (
+	SELECT inhrelid FROM pg_catalog.pg_inherits JOIN pg_catalog.pg_class c ON c.oid = inhrelid
+	WHERE NOT c.relispartition))$$);
 
 -- The first start fills this table.
 CREATE TABLE kafka.written_table (
@@ -136,3 +134,31 @@ SELECT kafka.secure_schema();
 GRANT SELECT ON kafka.hidden_name TO PUBLIC;
 
 ALTER TABLE kafka.relay_table ADD waits_for text;
+
+-- A dump has the names whose tables hid anything.  It gets them without the OIDs, which mean nothing after a restore.
+SELECT pg_catalog.pg_extension_config_dump('kafka.vacated_name', $$WHERE false UNION ALL
+SELECT pipeline_id, schema, name, 0::pg_catalog.oid, options, columns, '{}', had_rows, since, NULL, kept_hidden
+FROM kafka.vacated_name WHERE options ?| '{mask,columns,where}'
+AND pipeline_id IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping)$$);
+ALTER TABLE kafka.vacated_name DISABLE ROW LEVEL SECURITY;
+
+-- The tables from which partitions were detached (src/publishing/detached.c)
+CREATE TABLE kafka.detached_partition (
+	schema name NOT NULL,
+	"table" name NOT NULL,
+	root text COLLATE "C" NOT NULL			-- schema.table, without quotes
+);
+CREATE INDEX ON kafka.detached_partition (schema, "table");
+ALTER TABLE kafka.detached_partition REPLICA IDENTITY FULL;
+SELECT pg_catalog.pg_extension_config_dump('kafka.detached_partition', '');
+
+CREATE TRIGGER guard_definitions BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON kafka.vacated_name
+	FOR EACH STATEMENT EXECUTE FUNCTION kafka.guard_definitions();
+ALTER TABLE kafka.vacated_name ENABLE ALWAYS TRIGGER guard_definitions;
+
+CREATE TRIGGER guard_definitions BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON kafka.detached_partition
+	FOR EACH STATEMENT EXECUTE FUNCTION kafka.guard_definitions();
+ALTER TABLE kafka.detached_partition ENABLE ALWAYS TRIGGER guard_definitions;
+
+SELECT kafka.secure_schema();
+GRANT SELECT ON kafka.vacated_name, kafka.detached_partition TO PUBLIC;

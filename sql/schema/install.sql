@@ -31,6 +31,14 @@ CREATE TRIGGER guard_definitions BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE O
 	FOR EACH STATEMENT EXECUTE FUNCTION kafka.guard_definitions();
 ALTER TABLE kafka.hidden_name ENABLE ALWAYS TRIGGER guard_definitions;
 
+CREATE TRIGGER guard_definitions BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON kafka.vacated_name
+	FOR EACH STATEMENT EXECUTE FUNCTION kafka.guard_definitions();
+ALTER TABLE kafka.vacated_name ENABLE ALWAYS TRIGGER guard_definitions;
+
+CREATE TRIGGER guard_definitions BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON kafka.detached_partition
+	FOR EACH STATEMENT EXECUTE FUNCTION kafka.guard_definitions();
+ALTER TABLE kafka.detached_partition ENABLE ALWAYS TRIGGER guard_definitions;
+
 -- A role that may read one of these two tables has a grant, or is a member of pg_read_all_data. A member needs a grant
 -- as well, and for the whole table, because it could read the other columns too. The role of a policy is compared with
 -- the owner of a view, so a member gains nothing by a view that another role reads.
@@ -74,4 +82,5 @@ GRANT USAGE ON SCHEMA kafka TO PUBLIC;
 -- pg_dump reads these tables, which contain no secrets.  A database's owner must be able to dump it, and grants that
 -- were written for version 1.1 don't name the others.
 GRANT SELECT ON kafka.pipeline_id_seq, kafka.pipeline, kafka.pipeline_table TO pg_database_owner;
-GRANT SELECT ON kafka.field_name, kafka.replica_identity, kafka.pipeline_home, kafka.hidden_name TO PUBLIC;
+GRANT SELECT ON kafka.field_name, kafka.replica_identity, kafka.pipeline_home, kafka.hidden_name, kafka.vacated_name,
+	kafka.detached_partition TO PUBLIC;

@@ -660,6 +660,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 
 	tk_check_may_define("alter_pipeline()");
 	PreventCommandIfReadOnly("alter_pipeline()");
+	tk_check_repeated_names(fcinfo, 1);
 	SPI_connect();
 	name = tk_required_name(fcinfo, 0, "pipeline");
 	if (PG_ARGISNULL(1))

@@ -229,6 +229,7 @@ keep_hidden(const Former *former)
 		strcmp(former->topic, tk_topic_of_table(d, relid, tk_load_table_entry(d, relid))) == 0)
 		tk_apply_bits(tk_load_sent_table(d, relid), TK_DIFF_MASK_LIFTED);
 	tk_keep_masks(d, relid, kept, !former->quiet);
+	tk_tighten_truncations(d, relid);
 	if (kept != NIL && tk_is_at_home(d->pipeline_id) && relid != former->sources.relid)
 		tk_review_tables(d, list_make1_oid(relid));
 }

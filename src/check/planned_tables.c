@@ -400,7 +400,7 @@ accept_table(const Candidate *table)
 }
 
 /*
- * Returns whether the existing pipeline holds back a table that its patterns want.  With a dismissed warning, as a
+ * Returns whether the pipeline holds back a table that its patterns want.  With a dismissed warning, as a
  * detached partition has, the row is only advice.
  */
 static bool
@@ -412,6 +412,14 @@ report_if_held_back(const Candidate *table)
 	bool		held;
 	List	   *stored;
 
+	if (!pipeline->keeps_tables &&
+		(table->reason == REASON_MATCHED ||
+		 (table->reason == REASON_PUBLISHED && JB_ROOT_COUNT(tk_chosen_options(pipeline->choices, table->relid)) == 0)) &&
+		tk_is_excluded_with_root(&pipeline->d, table->relid, &warning))
+	{
+		(void) tk_report_row(pipeline->report, name_item(table->relid), TK_CHECK_OK, warning.reason, warning.hint);
+		return true;
+	}
 	if (table->reason != REASON_MATCHED || !pipeline->keeps_tables)
 		return false;
 	tk_begin_privileged(&saved);

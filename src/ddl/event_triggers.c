@@ -31,6 +31,7 @@
 #include "ddl/unfollowed.h"
 #include "masks/masked.h"
 #include "masks/table_rules.h"
+#include "membership/detaching.h"
 #include "membership/identities.h"
 #include "membership/matching.h"
 #include "membership/table_functions.h"

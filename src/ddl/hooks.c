@@ -61,12 +61,12 @@
 #include "ddl/unfollowed.h"
 #include "masks/hidden_names.h"
 #include "masks/masked_copies.h"
+#include "membership/detaching.h"
 #include "membership/identities.h"
 #include "membership/restored.h"
 #include "membership/retention.h"
 #include "membership/swaps.h"
 #include "membership/unpublishing.h"
-#include "membership/withheld.h"
 #include "own_catalog/journal.h"
 #include "own_catalog/members.h"
 #include "own_catalog/relatives.h"
@@ -280,12 +280,12 @@ describe_tables(void *arg)
 
 	/* This may wait for the table's lock, so ask for pipelines only afterwards. */
 	command->comparison = tk_begin_comparison(&command->what);
+	tk_note_detaching(stmt);
 	if (!command->what.lasting || !tk_has_pipelines())
 		return true;
 	tk_remember_restored_names(stmt);
 	tk_unpublish_unlogged(stmt);
 	tk_yield_identities(stmt);
-	tk_note_detaching(stmt);
 	tk_note_publication(stmt);
 	return true;
 }
@@ -308,6 +308,8 @@ follow_command(void *arg)
 	tk_release_detached();
 	if (open)
 		tk_follow_masks(stmt);
+	if (command->what.rename != NULL)
+		tk_rename_for_dropped_pipelines(command->what.rename);
 	tk_note_touched_by(stmt);
 
 	/* Wait for the end of the whole command, because CREATE TABLE adds its primary key by a subcommand. */

@@ -15,6 +15,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
@@ -509,6 +510,83 @@ tk_pass_on_names(const TkDefinition *d, Oid relid, const char *from)
 	}
 	if (stored)
 		tk_name_memory_changes();
+}
+
+static bool
+is_lasting_table(Oid relid)
+{
+	FormData_pg_class form;
+
+	return tk_read_class(relid, &form) && form.relpersistence != RELPERSISTENCE_TEMP &&
+		(form.relkind == RELKIND_RELATION || form.relkind == RELKIND_PARTITIONED_TABLE);
+}
+
+static const TkMask *
+recall_column(const TkDefinition *d, Oid relid, const char *column)
+{
+	return tk_find_mask_of_name(d, relid, tk_list_ruled_names(tk_tables_above(list_make1_oid(relid))), column);
+}
+
+/* Hides a name, or makes its mask stricter.  The present columns of that name get entries, and so stay as they are. */
+static void
+hide_name_of_dropped(const TkDefinition *d, const char *name, const TkMask *mask)
+{
+	ListCell   *each;
+	ListCell   *lc;
+
+	foreach(each, find_tables_with(list_make1(unconstify(char *, name))))
+	{
+		Oid			relid = lfirst_oid(each);
+		const char *table = is_lasting_table(relid) ? name_table(relid) : NULL;
+
+		foreach(lc, table != NULL ? tk_column_names(relid) : NIL)
+		{
+			if (strcmp(tk_fold_name(lfirst(lc)), name) == 0)
+				tk_remember_mask(d, table, lfirst(lc), recall_column(d, relid, lfirst(lc)));
+		}
+	}
+	tk_remember_mask(d, TK_ANY_TABLE, name, mask);
+	tk_name_memory_changes();
+}
+
+/* The table's entry is needed even if the name has the same mask, because tk_resume_kept_masks() goes by it. */
+static void
+rename_for_dropped(const TkDefinition *d, Oid relid, const RenameStmt *stmt)
+{
+	const TkMask *mask = recall_column(d, relid, stmt->subname);
+	const TkMask *present;
+
+	if (mask == NULL || !is_lasting_table(relid) || name_table(relid) == NULL)
+		return;
+	if (add_if_stricter(d, NIL, stmt->newname, mask) != NIL)
+		hide_name_of_dropped(d, tk_fold_name(stmt->newname), mask);
+	present = recall_column(d, relid, stmt->newname);
+	tk_remember_mask(d, name_table(relid), stmt->newname, tk_is_stricter(present, mask) ? present : mask);
+}
+
+void
+tk_rename_for_dropped_pipelines(const RenameStmt *stmt)
+{
+	Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
+	ListCell   *each;
+	ListCell   *lc;
+
+	if (!OidIsValid(relid) || IsBinaryUpgrade)
+		return;
+	foreach(each, tk_list_pipelines_hiding(stmt->subname))
+	{
+		TkDefinition dropped = {.name = lfirst(each)};
+		const TkRow *row = tk_find_row("pipeline", TK_CELLS(TK_CELL("name", tk_make_name(dropped.name))));
+		Privileged	saved;
+
+		if (row != NULL && !DatumGetBool(tk_get_value(row, "dropping")))
+			continue;
+		tk_begin_section(&saved);
+		foreach(lc, tk_tables_below(list_make1_oid(relid)))
+			rename_for_dropped(&dropped, lfirst_oid(lc), stmt);
+		tk_name_memory_changes();
+		tk_end_section(&saved);
+	}
 }
 
 /* A table's mask has held for its relatives too.  One of its ancestors that only the name hides stays hidden. */

@@ -9,7 +9,7 @@
 
 #include "postgres.h"
 
-#include "nodes/nodes.h"
+#include "nodes/parsenodes.h"
 
 #include "pipelines/definitions.h"
 
@@ -19,11 +19,17 @@ extern void tk_follow_hidden_names(const TkDefinition *d, const List *relids);
 /* Remembers the masks of all tables, also of removed and dropped ones.  That changes no record. */
 extern void tk_remember_all_names(const TkDefinition *d);
 
-/* For a new pipeline: a mask that came before the rules in a dropped pipeline of its name does so again. */
+/* For a new or restored pipeline: a mask that came before the rules in an earlier one of its name does so again. */
 extern void tk_resume_kept_masks(const TkDefinition *d);
 
 /* The table's rows have had the name "from" until this command.  Its columns are sent as before. */
 extern void tk_pass_on_names(const TkDefinition *d, Oid relid, const char *from);
+
+/*
+ * After RENAME COLUMN: a column that a dropped pipeline has hidden stays hidden for the next pipeline of that name.
+ * Needs no SPI, and no pipeline in the database.
+ */
+extern void tk_rename_for_dropped_pipelines(const RenameStmt *stmt);
 
 /* Their names no longer hide these columns (char *) of the table.  Call it before their masks are taken off. */
 extern void tk_reveal_names(const TkDefinition *d, Oid relid, const List *columns);

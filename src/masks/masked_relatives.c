@@ -226,12 +226,12 @@ tk_list_exposed_relatives(const TkDefinition *d, const TkRelinking *change)
 	return exposed;
 }
 
-/* Returns the table's masks without the kept ones and those of table_rules. */
+/* Returns the table's masks without the kept ones, and without those of the columns in "others". */
 static List *
-load_chosen_masks(const TkDefinition *d, Oid relid)
+load_masks_except(const TkDefinition *d, Oid relid, Jsonb *others)
 {
 	List	   *masks = tk_load_masks(d, list_make1_oid(relid));
-	Jsonb	   *kept = tk_merge_options(tk_load_kept_names(d, relid), tk_find_ruled_masks(d, relid));
+	Jsonb	   *kept = tk_merge_options(tk_load_kept_names(d, relid), others);
 	ListCell   *lc;
 
 	foreach(lc, masks)
@@ -240,6 +240,29 @@ load_chosen_masks(const TkDefinition *d, Oid relid)
 			masks = foreach_delete_current(masks, lc);
 	}
 	return masks;
+}
+
+/* The masks of table_rules are the user's choice here, because they were meant for the table when it joined. */
+void
+tk_tighten_truncations(const TkDefinition *d, Oid relid)
+{
+	TkMaskSources chosen = tk_load_lasting_sources(d, relid);
+	List	   *columns;
+	ListCell   *lc;
+
+	if (chosen.rules == NIL || !has_truncate(chosen.masks) || !needs_guard(d, relid))
+		return;
+	chosen.masks = NIL;
+	chosen.own_masks = 0;
+	foreach(lc, tk_oids_in_set(tk_tables_above_and_below(list_make1_oid(relid)), tk_tables_with_masks(d->pipeline_id)))
+		chosen.masks = list_concat_copy(chosen.masks, load_masks_except(d, lfirst_oid(lc), tk_no_options()));
+	columns = tk_decide_masks(&chosen, tk_list_columns(relid));
+	foreach(lc, columns)
+	{
+		if (((const TkColumnMask *) lfirst(lc))->origin != TK_BY_RULE)
+			columns = foreach_delete_current(columns, lc);
+	}
+	guard_columns(&chosen, columns, true);
 }
 
 /* Returns the columns to which the former rules would give another mask. */
@@ -278,7 +301,8 @@ tk_prefer_stricter_rules(const TkDefinition *d, const List *relids, const List *
 		relatives = list_delete_oid(tk_tables_above_and_below(list_make1_oid(chosen.relid)), chosen.relid);
 		chosen.masks = list_truncate(list_copy(chosen.masks), chosen.own_masks);
 		foreach(lc, tk_oids_in_set(relatives, tk_tables_with_masks(d->pipeline_id)))
-			chosen.masks = list_concat_copy(chosen.masks, load_chosen_masks(d, lfirst_oid(lc)));
+			chosen.masks = list_concat_copy(chosen.masks,
+											load_masks_except(d, lfirst_oid(lc), tk_find_ruled_masks(d, lfirst_oid(lc))));
 		guard_columns(&chosen, list_newly_ruled_columns(chosen, former_rules), true);
 	}
 }

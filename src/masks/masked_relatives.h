@@ -44,6 +44,9 @@ extern void tk_keep_masks(const TkDefinition *d, Oid relid, const List *columns,
 extern List *tk_list_exposed_relatives(const TkDefinition *d, const TkRelinking *change);
 extern void tk_guard_relatives(const List *exposed, bool warns);
 
+/* The table has got other names or relatives.  A rule that hides more of it than a kept "truncate" wins. */
+extern void tk_tighten_truncations(const TkDefinition *d, Oid relid);
+
 /* A new rule that hides more of these tables than a relative's kept mask wins.  A new table has no former rules. */
 extern void tk_prefer_stricter_rules(const TkDefinition *d, const List *relids, const List *former_rules);
 

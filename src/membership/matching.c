@@ -31,6 +31,7 @@
 #include "own_catalog/oids.h"
 #include "own_catalog/relatives.h"
 #include "publishing/definition_checks.h"
+#include "publishing/detached.h"
 #include "publishing/resync.h"
 #include "publishing/snapshot_bounds.h"
 #include "publishing/vacated.h"
@@ -81,6 +82,74 @@ tk_hold_back_quietly(const TkDefinition *d, Oid relid)
 	return true;
 }
 
+/*
+ * If each partition has a topic of its own, the patterns never go by the root's name.  A table is meant to be sent if a
+ * user's publication names it, or if it has kept options that say which of its columns and rows are.
+ */
+bool
+tk_is_excluded_with_root(const TkDefinition *d, Oid relid, TkWarning *warning)
+{
+	const Publication *publication = d->publication != NULL ? tk_publication(d->publication_oid) : NULL;
+
+	if (!tk_has_left_excluded(d, relid) ||
+		(d->publication == NULL ? d->routing.leaves || JB_ROOT_COUNT(tk_find_selection(d, relid)) > 0 :
+		 publication == NULL || !publication->pubviaroot || tk_is_published_by(relid, publication->oid)))
+		return false;
+	if (warning == NULL)
+		return true;
+	warning->reason = psprintf("table %s is not sent, because it was a partition of a table that matches the option "
+							   "exclude", tk_qualified_name(relid));
+	warning->hint = psprintf("If the table is to be sent, %s.",
+							 d->publication == NULL ? tk_propose_adding(d, relid, NULL) :
+							 tk_propose_table_options(d, relid, "{\"where\": null}"));
+	return true;
+}
+
+/*
+ * We don't alter a user's publication, so a mark hides the table from tk_judge_table().  The table gets it even if it
+ * isn't published or selected yet, because a RENAME or ALTER PUBLICATION may change that.
+ */
+static void
+hide_from_publication(const TkDefinition *d, Oid relid)
+{
+	TkWarning	warning = {0};
+	const TkTableEntry *entry;
+
+	if (tk_waits_for_rule(d, relid) || !tk_is_excluded_with_root(d, relid, &warning))
+		return;
+	if (tk_publishes_table(d, relid))
+		ereport(NOTICE,
+				(errmsg("pipeline \"%s\" does not send the detached partition %s", d->name, tk_qualified_name(relid)),
+				 errdetail("Its former root matches the option exclude."),
+				 errhint("%s", warning.hint)));
+	entry = tk_load_table_entry(d, relid);
+	tk_protect(d, relid, tk_merge_options(entry != NULL ? entry->options : tk_no_options(), tk_make_unknown_selection()));
+}
+
+/* If the publication lacks the parent, it may have sent the partition under its own name, and goes on to do so. */
+void
+tk_hide_detached(const TkDefinition *d, Oid relid, Oid parent)
+{
+	if (d->publication != NULL &&
+		(tk_find_sending(d, parent).fate == TK_TABLE_UNSELECTED || !tk_publishes_table(d, relid)))
+		hide_from_publication(d, relid);
+}
+
+/* For new patterns.  A table that is sent stays so, and so does one to which a new pipeline has given options. */
+static void
+hide_earlier_detached(const TkDefinition *before, const TkDefinition *d)
+{
+	ListCell   *lc;
+
+	if (d->publication == NULL || d->patterns.exclude == NULL)
+		return;
+	foreach(lc, tk_filter_tables(d, tk_list_all_tables(), tk_has_left_excluded))
+	{
+		if (before != NULL ? !tk_publishes_table(before, lfirst_oid(lc)) : tk_load_table_entry(d, lfirst_oid(lc)) == NULL)
+			hide_from_publication(d, lfirst_oid(lc));
+	}
+}
+
 /* A table that was removed or detached joins with the options that it has kept, which are those that hide data. */
 static bool
 join_by_pattern(const TkDefinition *d, TkJoin *join)
@@ -89,6 +158,12 @@ join_by_pattern(const TkDefinition *d, TkJoin *join)
 	TkWarning	warning = {.kind = TK_WARNING_NOT_SENT,.table = join->relid};
 	const ErrorData *refusal;
 
+	if (tk_is_excluded_with_root(d, join->relid, NULL))
+	{
+		tk_store_unknown_selection(d, join->relid);
+		if (join->one_of_many && tk_hold_back_quietly(d, join->relid))
+			return false;
+	}
 	if (tk_is_held_back(d, join->relid, &warning))
 	{
 		tk_warn_not_sent(d, warning);
@@ -146,6 +221,8 @@ tk_apply_table_rule(const TkDefinition *d, Oid relid)
 		tk_withdraw_warnings(d, relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
 		return;
 	}
+	if (waits && tk_is_excluded_with_root(d, relid, NULL))
+		return;
 	if (!waits && (tk_find_table_rule(d, relid) == NULL || !tk_publishes_table(d, relid) ||
 				   (d->publication == NULL && !tk_has_joined_by_itself(d, relid))))
 		return;
@@ -497,6 +574,7 @@ tk_apply_patterns(const TkDefinition *before, const TkDefinition *d)
 	if (before != NULL && !tk_is_at_home(d->pipeline_id))
 		tk_hold_back_restored(before);
 	apply_expectation(before, d);
+	hide_earlier_detached(before, d);
 	if (before == NULL)
 	{
 		tk_apply_first_rules(d, false);

@@ -39,6 +39,12 @@ extern bool tk_is_held_back(const TkDefinition *d, Oid relid, TkWarning *warning
 /* Spares a detached partition the warning not_sent.  Returns whether it is held back although the patterns want it. */
 extern bool tk_hold_back_quietly(const TkDefinition *d, Oid relid);
 
+/* Must the table stay out, because it has left an excluded root?  Then sets the reason and hint of a given warning. */
+extern bool tk_is_excluded_with_root(const TkDefinition *d, Oid relid, TkWarning *warning);
+
+/* The table has just left this parent.  Keeps a user's publication from sending it, if its root is excluded. */
+extern void tk_hide_detached(const TkDefinition *d, Oid relid, Oid parent);
+
 /* Has the table the replica identity that a join needs? */
 extern bool tk_may_join(const TkDefinition *d, Oid relid);
 

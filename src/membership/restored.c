@@ -33,6 +33,7 @@
 #include "utils/rel.h"
 #include "utils/varlena.h"
 
+#include "masks/hidden_names.h"
 #include "masks/inherited.h"
 #include "masks/kept_hidden.h"
 #include "masks/masked.h"
@@ -82,7 +83,10 @@ name_hiding_table(const TkRow *row)
 	return name->schemaname != NULL && tk_hides_anything(&table) ? name : NULL;
 }
 
-/* A missing table may be loaded later, from a dump of its own.  It is then the successor of a dropped table. */
+/*
+ * A missing table may be loaded later, from a dump of its own.  It is then the successor of a dropped table.  If it was
+ * no part of the pipeline, the unknown selection keeps it from joining as that.
+ */
 void
 tk_store_restored_options(void)
 {
@@ -107,6 +111,8 @@ tk_store_restored_options(void)
 		if (name == NULL)
 			continue;
 		table.options = DatumGetJsonbP(tk_get_value(row, "options"));
+		if (!tk_is_null(row, "dropped_at"))
+			table.options = tk_merge_options(table.options, tk_make_unknown_selection());
 		table.kept_hidden = tk_is_null(row, "kept_hidden") ? NULL : DatumGetJsonbP(tk_get_value(row, "kept_hidden"));
 		tk_store_vacated(DatumGetInt32(tk_get_value(row, "pipeline_id")), name->schemaname, name->relname, &table);
 	}
@@ -248,20 +254,23 @@ return_masks(const TkDefinition *d)
 
 /*
  * A mask also holds for the tables above and below its table.  Nothing tells any more which ones these were, so every
- * column with the same name may have lost it.
+ * column with the same name may have lost it.  But dumps often leave out detached partitions, which have copies of
+ * their root's masks.  So a table that wasn't sent counts only if the dump lacks the hidden name, which would stand in.
  */
 static void
 check_lost_masks(const TkDefinition *d, const List *tables)
 {
 	static TkStatement find = {
-		WITH_MASKS "SELECT a.attrelid, a.attname, u.\"table\" FROM (SELECT \"table\", "
+		WITH_MASKS "SELECT a.attrelid, a.attname, u.\"table\" FROM (SELECT \"table\", dropped_at, "
 		"pg_catalog.jsonb_object_keys(options -> 'mask')::name FROM kafka.unrestored WHERE pipeline_id = $1) "
-		"u(\"table\", name) JOIN pg_catalog.pg_attribute a ON a.attname = u.name "
+		"u(\"table\", dropped_at, name) JOIN pg_catalog.pg_attribute a ON a.attname = u.name "
 		"JOIN pg_catalog.unnest($2) sent(oid) ON sent.oid = a.attrelid "
 		"WHERE NOT EXISTS (SELECT FROM masked m WHERE m.oid = a.attrelid AND m.name = a.attname) "
-		"ORDER BY 1, 2, 3 LIMIT 1", 2, {INT4OID, OIDARRAYOID}, NULL
+		"AND (u.dropped_at IS NULL OR NOT EXISTS (SELECT FROM kafka.hidden_name h "
+		"WHERE h.pipeline = $3 AND h.\"column\" = u.name)) "
+		"ORDER BY 1, 2, 3 LIMIT 1", 3, {INT4OID, OIDARRAYOID, NAMEOID}, NULL
 	};
-	Datum		values[2] = {Int32GetDatum(d->pipeline_id), tk_make_oid_array(tables)};
+	Datum		values[3] = {Int32GetDatum(d->pipeline_id), tk_make_oid_array(tables), tk_make_name(d->name)};
 	HeapTuple	row;
 	TupleDesc	desc;
 	const char *table;
@@ -287,8 +296,8 @@ static void
 warn_of_missing_tables(const TkDefinition *d)
 {
 	static TkStatement find = {
-		"SELECT \"table\", options FROM kafka.unrestored WHERE pipeline_id = $1 AND options <> '{}' ORDER BY 1",
-		1, {INT4OID}, NULL
+		"SELECT \"table\", options FROM kafka.unrestored WHERE pipeline_id = $1 AND options <> '{}' "
+		"AND dropped_at IS NULL ORDER BY 1", 1, {INT4OID}, NULL
 	};
 	Datum		id = Int32GetDatum(d->pipeline_id);
 	uint64		n = tk_execute(&find, &id, NULL, false);
@@ -310,6 +319,9 @@ tk_check_restored_options(const TkDefinition *d)
 	check_options_loaded(d);
 	return_masks(d);
 	check_lost_masks(d, tables);
+
+	/* After pg_dump --inserts nothing tells of a missing table, but the hidden names have its masks. */
+	tk_resume_kept_masks(d);
 	warn_of_missing_tables(d);
 	tk_forget_restore(d->pipeline_id);
 }

@@ -43,6 +43,7 @@
 #include "own_catalog/relay_copies.h"
 #include "pipelines/gate.h"
 #include "publishing/definition_checks.h"
+#include "publishing/detached.h"
 #include "publishing/own_identity.h"
 #include "publishing/resync.h"
 #include "publishing/sent_table.h"
@@ -811,6 +812,7 @@ tk_follow_tables(void)
 		return;
 	CommandCounterIncrement();
 	tk_follow_identity_names();
+	tk_follow_detached_names();
 	touched = tk_take_touched();
 	if (touched == NIL)
 		return;

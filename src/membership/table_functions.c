@@ -1403,6 +1403,7 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, const List *unmasked)
 	List	   *sent_before;
 	List	   *released;
 	bool		other_records;
+	bool		waited;
 	char	   *what;
 
 	if (owned || needs_owner(change))
@@ -1430,7 +1431,8 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, const List *unmasked)
 		change = tk_set_option(change, "mask",
 							   tk_merge_options(tk_load_mask_option(d, relid), tk_get_option(change, "mask")));
 	}
-	if (owned && tk_waits_for_rule(d, relid) && !tk_has_option(change, "where"))
+	waited = tk_waits_for_rule(d, relid);
+	if (owned && waited && !tk_has_option(change, "where"))
 	{
 		tk_reveal_names(d, relid, released);
 		tk_change_table_options(d, relid, change);
@@ -1483,6 +1485,8 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, const List *unmasked)
 		tk_follow_options(d, relid, true);
 	else if (other_records)
 		tk_follow_options(d, relid, false);
+	if (waited && tk_publishes_table(d, relid))
+		tk_copy_attached(d, relid);
 	if (!tk_has_same_option(before, stored, "children"))
 		tk_follow_children(d, relid, sent_before);
 	compare_relatives(d, relatives);

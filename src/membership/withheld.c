@@ -21,8 +21,6 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "catalog/namespace.h"
-#include "catalog/partition.h"
 #include "catalog/pg_class.h"
 #include "pgstat.h"
 #include "storage/lmgr.h"
@@ -382,42 +380,4 @@ tk_remove_stand_ins(const TkDefinition *d, Oid relid)
 	unpublish_old_rows(d, stand_ins);
 	foreach(lc, stand_ins)
 		note_withheld(d, lfirst_oid(lc));
-}
-
-/* The first transaction of DETACH PARTITION ... CONCURRENTLY calls no object-access hook, so note the command. */
-void
-tk_note_detaching(const Node *stmt)
-{
-	const AlterTableStmt *alter = (const AlterTableStmt *) stmt;
-	const AlterTableCmd *command = IsA(stmt, AlterTableStmt) && alter->cmds != NIL ? linitial(alter->cmds) : NULL;
-
-	if (command != NULL && command->subtype == AT_DetachPartition)
-		tk_note(TK_NOTE_DETACHING, RangeVarGetRelid(castNode(PartitionCmd, command->def)->name, NoLock, true),
-				InvalidOid, NULL);
-}
-
-void
-tk_release_detached(void)
-{
-	ListCell   *each;
-	ListCell   *lc;
-
-	foreach(each, list_copy(tk_list_notes(TK_NOTE_DETACHING)))
-	{
-		Oid			relid = ((const TkNote *) lfirst(each))->relid;
-		Privileged	saved;
-
-		CommandCounterIncrement();
-		if (get_partition_ancestors(relid) != NIL)
-			continue;
-		tk_take_note(lfirst(each));
-		tk_note(TK_NOTE_DETACHED, relid, InvalidOid, NULL);
-		tk_begin_section(&saved);
-		foreach(lc, tk_definitions_at_home())
-		{
-			if (((const TkDefinition *) lfirst(lc))->publication == NULL)
-				tk_remove_stand_ins(lfirst(lc), relid);
-		}
-		tk_end_section(&saved);
-	}
 }

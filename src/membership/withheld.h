@@ -40,11 +40,4 @@ extern void tk_restore_publications(const TkDefinition *d, const List *parents);
 /* Takes the stand-ins (withheld.c) at or below this table out of the publications. */
 extern void tk_remove_stand_ins(const TkDefinition *d, Oid relid);
 
-/*
- * For DETACH PARTITION, which must remove the partition's stand-ins.  Call the first function before a command, and the
- * second before anything else looks at the detached table.  They need no SPI.
- */
-extern void tk_note_detaching(const Node *stmt);
-extern void tk_release_detached(void);
-
 #endif							/* TK_WITHHELD_H */

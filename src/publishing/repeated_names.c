@@ -9,6 +9,7 @@
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
 #include "nodes/primnodes.h"
 #include "tcop/pquery.h"
 #include "utils/builtins.h"
@@ -71,35 +72,38 @@ find_literal(FunctionCallInfo fcinfo, int argument)
 }
 
 /*
- * Returns a repeated name, with its quotes, or NULL.  Only the options "tables" and "mask" count, and the tables and
- * columns that they name, for which "all" is true.
+ * Returns a repeated name, with its quotes, or NULL.  Only the options that can have masks count, and the tables,
+ * columns and parts of a rule that they name, for which "all" is true.
  */
 static char *
 find_repeated_name(TkJson object, bool all)
 {
+	bool		is_array = tk_json_kind(object) == '[';
 	List	   *seen = NIL;
+	char	   *repeated = NULL;
 	TkJson		inside;
 	TkJson		name;
 	TkJson		value;
 
-	if (tk_json_kind(object) != '{')
+	check_stack_depth();
+	if (tk_json_kind(object) != '{' && !is_array)
 		return NULL;
 	inside = tk_json_inside(object);
-	while (tk_json_next(&inside, &name, &value))
+	while (is_array && repeated == NULL && tk_json_next(&inside, NULL, &value))
+		repeated = find_repeated_name(value, all);
+	while (!is_array && repeated == NULL && tk_json_next(&inside, &name, &value))
 	{
 		char	   *text = pnstrdup(name.at, name.end - name.at);
-		char	   *repeated;
 
-		if (!all && !tk_json_equals(name, "tables") && !tk_json_equals(name, "mask"))
+		if (!all && !tk_json_equals(name, "tables") && !tk_json_equals(name, "mask") &&
+			!tk_json_equals(name, "column_rules") && !tk_json_equals(name, "table_rules"))
 			continue;
 		if (tk_has_column(seen, text))
 			return text;
 		seen = lappend(seen, text);
 		repeated = find_repeated_name(value, !all);
-		if (repeated != NULL)
-			return repeated;
 	}
-	return NULL;
+	return repeated;
 }
 
 void

@@ -123,8 +123,8 @@ read_entries(HTAB *entries, MemoryContext lasting)
 	table_close(rel, AccessShareLock);
 }
 
-static const NameEntry *
-find_entry(const TkDefinition *d, const char *table, const char *column)
+static HTAB *
+get_entries(void)
 {
 	static MemoryContext context = NULL;
 	static HTAB *entries;
@@ -147,7 +147,30 @@ find_entry(const TkDefinition *d, const char *table, const char *column)
 			read_entries(entries, context);
 		read = seen;
 	}
-	return d->name != NULL ? search(entries, d->name, table, column, HASH_FIND, NULL) : NULL;
+	return entries;
+}
+
+static const NameEntry *
+find_entry(const TkDefinition *d, const char *table, const char *column)
+{
+	return d->name != NULL ? search(get_entries(), d->name, table, column, HASH_FIND, NULL) : NULL;
+}
+
+List *
+tk_list_pipelines_hiding(const char *column)
+{
+	const char *folded = tk_fold_name(column);
+	List	   *names = NIL;
+	HASH_SEQ_STATUS scan;
+	const NameEntry *entry;
+
+	hash_seq_init(&scan, get_entries());
+	while ((entry = hash_seq_search(&scan)) != NULL)
+	{
+		if (strcmp(entry->key.table, TK_ANY_TABLE) == 0 && strcmp(NameStr(entry->key.column), folded) == 0)
+			names = lappend(names, pstrdup(NameStr(entry->key.pipeline)));
+	}
+	return names;
 }
 
 bool

@@ -22,6 +22,9 @@ extern bool tk_has_hidden_names(const TkDefinition *d);
 extern bool tk_is_hidden_name(const TkDefinition *d, const char *column);
 extern bool tk_recall_mask(const TkDefinition *d, const char *table, const char *column, const TkMask **mask);
 
+/* Returns the names (char *) of the pipelines, also of dropped ones, for which this is a hidden name. */
+extern List *tk_list_pipelines_hiding(const char *column);
+
 /* Replaces an entry.  mask: NULL for a column that is sent in clear.  Call the second function after the last one. */
 extern void tk_remember_mask(const TkDefinition *d, const char *table, const char *column, const TkMask *mask);
 extern void tk_name_memory_changes(void);

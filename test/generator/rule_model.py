@@ -124,6 +124,15 @@ class Model:
         yield
         for table, old, mask in before:
             self.keep_mask(table, (renamed or {}).get(old, old), mask)
+        for table in tables:
+            self.tighten_truncations(self.find_sender(table))
+
+    def tighten_truncations(self, table: Table) -> None:
+        """A rule that hides more than a kept mask wins, unless a user has chosen a mask for the column."""
+        family = [table, *filter(None, [table.parent]), *self.list_children(table)]
+        for column in table.columns if self.has_records(table) else []:
+            if not any(column in each.masks.keys() - each.kept for each in family):
+                self.keep_mask(table, column, self.find_rule(table, column)[1])
 
     def keep_mask(self, table: Table, column: str, mask: object) -> None:
         """Keeps the mask if the column would show more. A kept "truncate" in turn reveals nothing of a relative."""

@@ -17,7 +17,23 @@ CREATE TABLE kafka.vacated_name (
 );
 CREATE INDEX ON kafka.vacated_name (pipeline_id, schema, name);
 CREATE INDEX ON kafka.vacated_name (pipeline_id, "table");
-ALTER TABLE kafka.vacated_name REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
+ALTER TABLE kafka.vacated_name REPLICA IDENTITY FULL;
+
+-- A dump has the names whose tables hid anything.  It gets them without the OIDs, which mean nothing after a restore.
+SELECT pg_catalog.pg_extension_config_dump('kafka.vacated_name', $$WHERE false UNION ALL
+SELECT pipeline_id, schema, name, 0::pg_catalog.oid, options, columns, '{}', had_rows, since, NULL, kept_hidden
+FROM kafka.vacated_name WHERE options ?| '{mask,columns,where}'
+AND pipeline_id IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping)$$);
+
+-- The tables from which partitions were detached (src/publishing/detached.c)
+CREATE TABLE kafka.detached_partition (
+	schema name NOT NULL,
+	"table" name NOT NULL,
+	root text COLLATE "C" NOT NULL			-- schema.table, without quotes
+);
+CREATE INDEX ON kafka.detached_partition (schema, "table");
+ALTER TABLE kafka.detached_partition REPLICA IDENTITY FULL;
+SELECT pg_catalog.pg_extension_config_dump('kafka.detached_partition', '');
 
 -- The names that columns have in a topic of Avro or Protobuf. Decoding reads this table as a catalog, so no value may be
 -- TOASTed.

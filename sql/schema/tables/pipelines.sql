@@ -37,19 +37,14 @@ CREATE TABLE kafka.pipeline_table (
 ) WITH (user_catalog_table = true);
 ALTER TABLE kafka.pipeline_table ALTER options SET STORAGE MAIN;
 
--- A dump has the masks of a table that is no part of its pipeline if they hold for a table that is.  It also has them
--- if DDL has kept one, because the table may join later under a name that no rule hides.  The dump may exclude the
--- other tables, such as detached partitions, and one unknown name would make the restore of all rows fail.
--- A removed child has its row there too, or it would be sent as its parent after the restore.
-SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline_table', $$WHERE (dropped_at IS NULL OR options ? 'mask'
-	OR "table" IN (SELECT inhrelid FROM pg_catalog.pg_inherits JOIN pg_catalog.pg_class c ON c.oid = inhrelid
-		WHERE NOT c.relispartition))
-AND "table" IN (SELECT oid FROM pg_catalog.pg_class) AND (pipeline_id, "table"::oid) IN (WITH RECURSIVE
-	sent(id, oid) AS (SELECT pipeline_id, t."table"::oid FROM kafka.pipeline_table t JOIN kafka.pipeline p
-		USING (pipeline_id) WHERE (t.dropped_at IS NULL OR t.kept_hidden IS NOT NULL) AND NOT p.dropping),
-	above AS (TABLE sent UNION SELECT id, inhparent FROM above JOIN pg_catalog.pg_inherits ON inhrelid = oid),
-	below AS (TABLE sent UNION SELECT id, inhrelid FROM below JOIN pg_catalog.pg_inherits ON inhparent = oid)
-	TABLE above UNION TABLE below)$$);
+-- A table that is no part of its pipeline has its row in a dump if it hides anything, because it may join later.  A
+-- removed child has its row there too, or it would be sent as its parent after the restore.
+SELECT pg_catalog.pg_extension_config_dump('kafka.pipeline_table', $$WHERE "table" IN (
+	SELECT oid FROM pg_catalog.pg_class)
+AND pipeline_id IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping)
+AND (dropped_at IS NULL OR options ?| '{mask,columns,where}' OR "table" IN (
+	SELECT inhrelid FROM pg_catalog.pg_inherits JOIN pg_catalog.pg_class c ON c.oid = inhrelid
+	WHERE NOT c.relispartition))$$);
 
 -- The progress topic with which a pipeline has started.  A restored or cloned pipeline asks there whether its original
 -- still exists.  The worker writes this table, so it is no column of kafka.pipeline, whose row a user may have locked.

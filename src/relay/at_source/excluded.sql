@@ -9,7 +9,8 @@
 --
 -- A detached partition is a table of its own, and the patterns may want its name.  So it gets a note, and stays out
 -- under any name, until "exclude" no longer matches its former root, or the user drops the note.  Like a loan
--- (publishing.sql), the note is an empty function.  The function's comment has both names, and the function's own OID.
+-- (publishing.sql), the note is an empty function.  The function's comment has both names, and the function's own OID,
+-- which tells a note that was restored.
 
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.is_excluded(name text) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
 BEGIN
@@ -49,6 +50,50 @@ BEGIN
 	IF to_regproc('kafka_relay_NAME.excluded_' || relid) IS NOT NULL THEN
 		EXECUTE format('DROP FUNCTION kafka_relay_NAME.excluded_%s', relid);
 	END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.note_exclusion(relid oid, root text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	note text := 'kafka_relay_NAME.excluded_' || relid;
+BEGIN
+	EXECUTE format('CREATE OR REPLACE FUNCTION %s() RETURNS void LANGUAGE sql AS %L', note, '');
+	EXECUTE format('COMMENT ON FUNCTION %s IS %L', note, (
+		SELECT jsonb_build_object('schema', n.nspname, 'name', c.relname, 'root', root, 'note', to_regproc(note)::oid)
+		FROM kafka_relay_NAME.read_class(relid) c JOIN pg_namespace n ON n.oid = c.relnamespace));
+END $$;
+
+-- Keeps the name in a table's note up to date, because only that name finds the table in a restored dump.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.rename_exclusion(relid oid) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	note oid := to_regproc('kafka_relay_NAME.excluded_' || relid);
+	names jsonb := CASE WHEN note IS NOT NULL THEN obj_description(note, 'pg_proc') END;
+BEGIN
+	IF names ->> 'note' = note::text THEN
+		PERFORM kafka_relay_NAME.note_exclusion(relid, names ->> 'root')
+		FROM kafka_relay_NAME.read_class(relid) c JOIN pg_namespace n ON n.oid = c.relnamespace
+		WHERE NOT names @> jsonb_build_object('schema', n.nspname, 'name', c.relname);
+	END IF;
+END $$;
+
+-- Gives each restored note the OID that its table has now.  That OID may be in the name of another restored note, so
+-- all of them are dropped first.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.renumber_exclusions() RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+	restored jsonb[] := '{}';
+	note record;
+BEGIN
+	FOR note IN
+		SELECT oid, obj_description(oid, 'pg_proc') AS names FROM pg_proc
+		WHERE pronamespace = 'kafka_relay_NAME'::regnamespace AND proname ~ '^excluded_\d+$'
+	LOOP
+		IF note.names::jsonb ? 'schema' AND note.names::jsonb ->> 'note' <> note.oid::text THEN
+			restored := restored || note.names::jsonb;
+			EXECUTE format('DROP FUNCTION %s', note.oid::regprocedure);
+		END IF;
+	END LOOP;
+	PERFORM kafka_relay_NAME.note_exclusion(c.oid, names ->> 'root')
+	FROM unnest(restored) names JOIN pg_namespace n ON n.nspname = names ->> 'schema'
+		JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = names ->> 'name';
 END $$;
 
 -- Returns the unpublished tables that this transaction may have detached from a parent.  PostgreSQL reports only the
@@ -93,20 +138,12 @@ END $$;
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_excluded(parent oid) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
 	root text := kafka_relay_NAME.find_excluded_root(parent);
-	detached record;
-	note text;
 BEGIN
 	IF root IS NULL THEN
 		RETURN;
 	END IF;
 	PERFORM kafka_relay_NAME.unpublish_attached(kafka_relay_NAME.list_reachable(ARRAY[parent]));
-	FOR detached IN
-		SELECT c.oid, c.relname FROM kafka_relay_NAME.list_detached(parent) t, kafka_relay_NAME.read_class(t) c
-		WHERE kafka_relay_NAME.is_wanted(t)
-	LOOP
-		note := 'kafka_relay_NAME.excluded_' || detached.oid;
-		EXECUTE format('CREATE OR REPLACE FUNCTION %s() RETURNS void LANGUAGE sql AS %L', note, '');
-		EXECUTE format('COMMENT ON FUNCTION %s IS %L', note,
-			jsonb_build_object('name', detached.relname, 'root', root, 'note', to_regproc(note)::oid));
-	END LOOP;
+
+	-- A table that the patterns don't want yet gets a note too, because it may be renamed.
+	PERFORM kafka_relay_NAME.note_exclusion(t, root) FROM kafka_relay_NAME.list_detached(parent) t;
 END $$;

@@ -108,6 +108,7 @@ BEGIN
 
 	PERFORM kafka_relay_NAME.follow_excluded(partrelid) FROM pg_partitioned_table
 	WHERE callers IS NOT NULL AND partrelid = ANY (relations);
+	PERFORM kafka_relay_NAME.rename_exclusion(r) FROM unnest(relations) r;
 	PERFORM kafka_relay_NAME.forget_loans(r) FROM unnest(relations) r
 	WHERE CASE WHEN EXISTS (SELECT FROM kafka_relay_NAME.list_loans(r))
 		THEN kafka_relay_NAME.find_asked_identity(callers, r) = 'full' END;

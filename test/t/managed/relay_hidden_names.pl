@@ -77,6 +77,14 @@ foreach my $pipeline (qw(hn_dropped hn_forgotten))
 }
 
 query($new, "CALL kafka.drop_pipeline('$_')") foreach qw(hn hn_dropped hn_forgotten);
+query($source, 'ALTER TABLE early RENAME ssn TO tax_id');
+catch_up($new);
+add_pipeline($new, 'hn', $rules);
+catch_up($new);
+is_deeply([ map { value($_) } consume_until('hn.public.early', 2) ], [ ({ id => 1 }) x 2 ],
+	'a column that is renamed while its pipeline is dropped stays hidden');
+
+query($new, q(CALL kafka.drop_pipeline('hn')));
 query($new, q(CALL kafka.drop_relay('hn')));
 create_relay($new, 'hn', $source);
 add_pipeline($new, 'hn', $rules);

@@ -5,6 +5,7 @@ use warnings;
 
 use ManagedSource;
 use PostgreSQL::Test::Utils qw(slurp_file);
+use SourceUpgrade qw(restore_dump upgrade_source);
 use Test::More;
 use TransactionalKafka;
 
@@ -133,6 +134,22 @@ prepare_source($relay, $source, q('xp', 'reader', include => 'public\..*', exclu
 query($relay, q(CALL kafka.alter_relay('xp', exclude => 'public\.cards.*')));
 is(list_tables($copied_logins), 'logins logins_3 logins_34 logins_4 logins_new public_logins',
 	'the former partitions come when their root is no longer excluded');
+
+# "exclude" matches the partition's own name until the RENAME. A restore gives the table another OID.
+query($source, <<'SQL');
+CREATE TABLE cards_6 PARTITION OF cards FOR VALUES IN (6);
+ALTER TABLE cards DETACH PARTITION cards_6;
+ALTER TABLE cards_6 RENAME TO archive;
+SQL
+my $copied_archive = q(kafka.relay_tables WHERE "table"::text ~ 'archive');
+is(list_tables($copied_archive), '', 'a former partition stays out if the patterns want it only after a RENAME');
 unlike(slurp_file($source->logfile), qr/LOG: +kafka_relay_\w+ could not describe/, 'no trigger has failed');
+
+if (is_check_all())
+{
+	$source = upgrade_source($relay, $source, 'restored', by => \&restore_dump);
+	query($source, 'ALTER TABLE archive RENAME TO archive_2');
+	is(list_tables($copied_archive), '', '... and when the source is restored from a dump');
+}
 
 done_testing();

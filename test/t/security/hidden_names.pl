@@ -339,4 +339,27 @@ query($node, q(CALL kafka.drop_pipeline('names', force => true)));
 create_pipeline($node, 'names', options => $options);
 is(query($node, $decisions), $before, 'so has the next pipeline of that name, even where a rule allows a kept mask');
 
+query($node, <<'SQL');
+CALL kafka.drop_pipeline('names', force => true);
+CREATE TABLE shops (id int PRIMARY KEY, social_id text);
+ALTER TABLE users RENAME ssn TO social_id;
+ALTER TABLE users RENAME note TO state;
+ALTER TABLE users ADD note text;
+SQL
+create_pipeline($node, 'names', options => $options);
+is(join(' ', map { sent_as('postgres', @$_) } [qw(users social_id)], [qw(users state)], [qw(shops social_id)]),
+	'replace omit clear', 'a column that is renamed while its pipeline is dropped stays hidden, and no other one');
+
+query($node, <<'SQL');
+CALL kafka.drop_pipeline('names', force => true);
+CREATE TABLE first_name (id int PRIMARY KEY, mail text);
+SQL
+create_pipeline($node, 'names', options => { %$options, column_rules => [
+	{ pattern => 'public[.]first_name[.]mail', mask => { truncate => 3 } },
+	{ pattern => 'public[.](first|last)_name[.]mail', mask => 'omit' }, { pattern => '.*[.]mail', mask => 'none' } ] });
+last_is(q(ALTER TABLE first_name RENAME TO second_name; INSERT INTO second_name VALUES (1, 'private')),
+	'second_name', { id => 1, mail => 'pri' }, 'a renamed table keeps the truncate of its rule');
+last_is(q(ALTER TABLE second_name RENAME TO last_name; INSERT INTO last_name VALUES (2, 'private')),
+	'last_name', { id => 2 }, '... until it gets a name whose rule hides more');
+
 done_testing();

@@ -92,6 +92,7 @@ subtest 'a name is given twice' => sub {
 	my $masks = '{"mask": {"email": {"replace": "n\'a"}}, "mask": {"name": "omit"}}';
 	fails_with($node, $_, qr/have the name "mask" twice/, $_)
 	  foreach "SELECT kafka.add_table('kept', 'users', " . quote($masks) . ')',
+	  "SELECT kafka.alter_pipeline('kept', " . quote(qq({"table_rules": [{"pattern": ".*", "options": $masks}]})) . ')',
 	  "SELECT kafka.set_table(options => \$j\$$masks\$j\$::jsonb, pipeline => 'kept', \"table\" => 'plain')";
 	is(query($node, 'SELECT pipeline, tables FROM kafka.pipelines'), 'kept|{plain}', 'nothing has changed');
 };

@@ -362,31 +362,37 @@ ALTER TABLE in_root ADD note text;
 SQL
 };
 
-subtest 'a dump lacks the options of an excluded table' => sub {
-	my @in   = (database => 'dumped');
-	my $dump = $node->basedir . '/dump';
+subtest 'a dump has the options of excluded and dropped tables' => sub {
+	my @in    = (database => 'dumped');
+	my $dump  = $node->basedir . '/dump';
+	my @names = qw(t gone apart);
 
 	query($node, 'CREATE DATABASE dumped');
-	query($node, 'CREATE EXTENSION transactional_kafka; CREATE TABLE t (id int PRIMARY KEY, name text, pin text)', @in);
+	query($node, "CREATE TABLE $_ (id int PRIMARY KEY, name text, pin text)", @in) foreach @names, 'vendors';
 	create_server($node, @in);
 	create_pipeline($node, 'selecting_restored', @in, options => { include => 'public[.].*', exclude => '.*_old' });
+	query($node, qq(SELECT kafka.set_table('selecting_restored', '$_',
+		'{"columns": {"except": ["pin"]}, "where": "id = 1", "mask": {"name": "omit"}}')), @in) foreach @names;
 	query($node, <<"SQL", @in);
-SELECT kafka.set_table('selecting_restored', 't', '$no_pin');
 ALTER TABLE t RENAME TO t_old;
 INSERT INTO t_old $rows;
+DROP TABLE gone;
+ALTER TABLE apart RENAME TO apart_old;
 SQL
-	$node->command_ok([ qw(pg_dump -Fc -f), $dump, 'dumped' ], 'the dump');
+	$node->command_ok([ qw(pg_dump -Fc -T apart_old -f), $dump, 'dumped' ], 'the dump');
 	query($node, 'DROP DATABASE dumped WITH (FORCE); CREATE DATABASE dumped');
 	$node->command_ok([ qw(pg_restore --exit-on-error -d dumped), $dump ], '... is restored');
-	query($node, <<'SQL', @in);
+	query($node, <<"SQL", @in);
 CALL kafka.resume('selecting_restored');
-BEGIN;
 SELECT kafka.alter_pipeline('selecting_restored', '{"exclude": null}');
-SELECT kafka.set_table('selecting_restored', 't_old',
-	'{"columns": {"except": ["pin"]}, "where": "id = 1", "mask": {"name": "omit"}}');
-COMMIT;
+CREATE TABLE gone (LIKE vendors INCLUDING ALL);
+INSERT INTO gone $rows;
+CREATE TABLE apart_old (LIKE vendors INCLUDING ALL);
 SQL
-	is(values_of('t_old', 'selecting_restored', @in), '1', 'set_table in the joining transaction hides all in time');
+	is(values_of('t_old', 'selecting_restored', @in), '1', 'the excluded table joins with its options');
+	is(values_of('gone', 'selecting_restored', @in), '1', 'a successor of the dropped table gets them');
+	is(query($node, q(SELECT count(*) FROM kafka.pipeline_tables WHERE "table" = 'apart_old'::regclass), @in),
+		0, 'an excluded table that the dump has left out waits for add_table()');
 };
 
 done_testing();

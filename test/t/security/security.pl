@@ -155,7 +155,7 @@ is(query($node, <<'SQL'), '', 'default privileges open no table, sequence or int
 SELECT objid::regclass::text FROM pg_depend JOIN pg_class c ON c.oid = objid
 WHERE refobjid = (SELECT oid FROM pg_extension WHERE extname = 'transactional_kafka') AND classid = 'pg_class'::regclass AND relkind IN ('r', 'S')
 	AND CASE relkind WHEN 'r' THEN has_table_privilege('mallory', objid, 'INSERT, UPDATE, DELETE, TRUNCATE, TRIGGER')
-			OR has_table_privilege('mallory', objid, 'SELECT') AND relname NOT IN ('field_name', 'hidden_name', 'replica_identity', 'pipeline_home')	-- the script grants that, for pg_dump
+			OR has_table_privilege('mallory', objid, 'SELECT') AND relname NOT IN ('field_name', 'hidden_name', 'replica_identity', 'pipeline_home', 'vacated_name', 'detached_partition')	-- the script grants that, for pg_dump
 		ELSE has_sequence_privilege('mallory', objid, 'USAGE, SELECT, UPDATE') END
 UNION ALL
 SELECT f FROM unnest('{kafka.rotate_key(),kafka.secure_schema(),kafka.make_key()}'::text[]) f WHERE has_function_privilege('mallory', f, 'EXECUTE')

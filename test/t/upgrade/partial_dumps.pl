@@ -99,6 +99,17 @@ copy_shop('single_rows', '--inserts', '-T', '"Audit log"');
 is(query($node, $options, database => 'single_rows'), $others, 'with --inserts the other tables keep their options');
 query($node, qq($resume; CALL kafka.pause('partial_chosen')), database => 'single_rows');
 
+# Nothing tells of the missing partition here, and a rule allows the column.
+query($node, q(SELECT kafka.alter_pipeline('partial_chosen', '{"column_rules": [{"pattern": ".*", "mask": "none"}]}')),
+	database => 'shop');
+copy_shop('single_partition', '--inserts', '-T', 'visits_old');
+query($node, q(SELECT kafka.alter_pipeline('partial_chosen', '{"column_rules": null}')), database => 'shop');
+query($node, qq($resume; CALL kafka.pause('partial_chosen')), database => 'single_partition');
+is(query($node, q(SELECT "table", sent_as FROM kafka.pipeline_columns WHERE "column" = 'referrer'),
+		database => 'single_partition'),
+	query($node, q(SELECT "table", sent_as FROM kafka.pipeline_columns WHERE "column" = 'referrer'
+		AND "table"::text <> 'visits_old'), database => 'shop'), '... and a lost mask changes no other table');
+
 #
 # Restores in which the options can't be saved
 #
