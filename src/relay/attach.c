@@ -24,6 +24,7 @@
 #include "relay/attach.h"
 #include "relay/catalog_position.h"
 #include "relay/claim.h"
+#include "relay/copies.h"
 #include "relay/readiness.h"
 #include "relay/source.h"
 #include "relay/supply/wipe.h"
@@ -160,9 +161,17 @@ detach_copies(const TkRelay *relay, const char *renews_since, bool has_same_hist
 	(void) tk_relay_query("UPDATE kafka.relay SET heartbeat = "
 						  "CASE WHEN $1 IS NOT NULL THEN jsonb_build_object('renews_since', $1) END",
 						  TK_ARGS(renews_since));
-	(void) tk_relay_query(has_same_history ?
-						  "SELECT kafka.relay_doubt(NULL, 'the relay has a new slot', kafka.relay_difference('changes'))" :
-						  "SELECT kafka.relay_doubt(NULL, 'the relay has a new slot', has_lost => true)", TK_NO_ARGS);
+	(void) tk_relay_query("SELECT kafka.relay_doubt(NULL, 'the relay has a new slot', $1::integer, $2::boolean)",
+						  TK_ARGS(psprintf("%d", renews_since != NULL ? TK_COPY_CHANGES : TK_COPY_SAME),
+								  has_same_history ? "false" : "true"));
+
+	/* An outbox may have lost events even if its rows are equal. */
+	if (has_same_history)
+		(void) tk_relay_query("SELECT kafka.relay_doubt(ARRAY(WITH RECURSIVE below (copy) AS ("
+							  "SELECT \"table\"::oid FROM kafka.pipeline_table WHERE options ->> 'route' = 'outbox' "
+							  "UNION SELECT inhrelid FROM below JOIN pg_inherits ON inhparent = copy) "
+							  "SELECT copy::regclass FROM below), 'the relay has a new slot', has_lost => true)",
+							  TK_NO_ARGS);
 	tk_relay_commit();
 }
 

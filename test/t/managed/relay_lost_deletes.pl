@@ -42,8 +42,12 @@ CREATE TABLE ${_}_1 PARTITION OF $_ FOR VALUES IN (1);
 CREATE TABLE ${_}_2 PARTITION OF $_ FOR VALUES IN (2);
 INSERT INTO $_ VALUES (1), (2);
 SQL
-create_relay($relay, 'gone', $source, q(options => '{"store": "public[.]stored"}'));
-query($relay, q(CALL kafka.create_pipeline('gone', 'kafka', options => '{"include": "public[.].*", "topic_partitions": 1}')));
+query($source, 'CREATE TABLE events (id int PRIMARY KEY, aggregatetype text, aggregateid text, payload jsonb)');
+create_relay($relay, 'gone', $source, q(options => '{"store": "public[.](stored|events)"}'));
+query($relay, <<'SQL');
+CALL kafka.create_pipeline('gone', 'kafka', options => '{"include": "public[.].*", "topic_partitions": 1,
+	"table_rules": [{"pattern": "public[.]events", "options": {"route": "outbox"}}]}')
+SQL
 catch_up($relay);
 settle($relay, 'gone');
 
@@ -59,16 +63,19 @@ warnings_become($relay, '', 'a swap leaves neither keys nor warnings');
 lose_slot(<<'SQL');
 DELETE FROM stored WHERE id = 1;
 DELETE FROM unstored WHERE id = 1;
+INSERT INTO stored VALUES (4);
+INSERT INTO unstored VALUES (4);
 DROP TABLE dropped_1;
 ALTER TABLE detached DETACH PARTITION detached_1;
 TRUNCATE truncated_1;
 SQL
 take_new_slot();
-becomes($relay, <<'SQL', 'detached dropped truncated', 'the repairs end');
+becomes($relay, <<'SQL', qr/\Adetached dropped events\S* truncated\z/, 'the repairs end, and the outbox has a warning');
 SELECT string_agg(DISTINCT "table" || CASE WHEN auto_repair IS NULL OR retry_at IS NOT NULL THEN '...' ELSE '' END, ' ')
 FROM kafka.warnings WHERE kind = 'skipped'
 SQL
 is(list_deletes(@plain), 'stored:1 unstored:1', 'rows that were deleted without a slot get their deletes');
+is_mirrored($relay, "gone.public.$_", 'SELECT generate_series(2, 4) AS id', "... and $_ has its new row") foreach @plain;
 is(list_deletes(@parted), 'dropped: detached: truncated:', 'the keys of partitions stay');
 
 lose_slot('DELETE FROM stored WHERE id = 2; DELETE FROM unstored WHERE id = 2');
