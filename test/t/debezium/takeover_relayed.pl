@@ -95,9 +95,10 @@ $worker->start($source, \%connector, broker => broker(), database => 'shop', off
 
 my $scanned = wait_until { count_scanned($source, 'history', database => 'shop') } "the connector's snapshot";
 query($source, 'CREATE ROLE reader LOGIN REPLICATION');
-$source->safe_psql('shop', query($relay, "SELECT kafka.prepare_source_sql('relieved', 'reader')"));
+my $options = quote(JSON::XS::encode_json({ allow_publications => ['dbz'], store => stores_rows() ? \1 : \0 }));
+$source->safe_psql('shop', query($relay, "SELECT kafka.prepare_source_sql('relieved', 'reader', options => $options)"));
 query($relay, "CALL kafka.create_relay('relieved', " . quote(address_of($source, 'shop') . ' user=reader')
-	  . store_argument() . ')');
+	  . ", options => $options)");
 my $config = JSON::XS::encode_json({
 	%connector, 'connector.class' => 'io.debezium.connector.postgresql.PostgresConnector',
 	'plugin.name' => 'pgoutput', 'database.dbname' => 'shop' });
