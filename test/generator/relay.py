@@ -153,7 +153,8 @@ class RoundWithRelay(Round):
         """The first snapshots meet no change, so their reads must be the same too."""
         source = f"host={os.environ['PGHOST']} port={os.environ['PGPORT']} dbname={DATABASE} user=relay"
         rights.prepare_source(self.main, self.relay.main)
-        options = json_literal({"store": True if self.stores else r"aside\.calls", "allow_publications": "generated"})
+        options = json_literal({"store": True if self.stores else r"aside\.calls", "allow_publications": "generated",
+                                "generated_columns": False})
         self.relay.main.query(f"CALL kafka.create_relay('generated', {literal(source)}, options => {options})")
         self.relay.main.query(FOLLOW_CALLS)
         self.log_start = self.lane.relay_log.stat().st_size

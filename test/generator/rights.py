@@ -44,5 +44,5 @@ def create_as_owner(scenario: Scenario, session: Session, sql: str) -> None:
 def prepare_source(source: Session, relay: Session) -> None:
     """Only a superuser can create an event trigger here, so the administrator is one while it runs the script."""
     script = relay.value("""SELECT kafka.prepare_source_sql('generated', 'relay',
-                            options => '{"allow_publications": "generated"}')""")
+                            options => '{"allow_publications": "generated", "generated_columns": false}')""")
     source.query(f"ALTER ROLE admin SUPERUSER; SET ROLE admin;\n{script} RESET ROLE; ALTER ROLE admin NOSUPERUSER")
