@@ -13,9 +13,11 @@
 #include "decode/change.h"
 #include "decode/copies.h"
 #include "decode/relation.h"
+#include "decode/times.h"
 #include "decode/wal_source.h"
 #include "emit/repetition.h"
 #include "emit/row.h"
+#include "emit/transaction.h"
 #include "emit/warn.h"
 #include "pipelines/definitions.h"
 #include "pipelines/repair_queue.h"
@@ -301,6 +303,7 @@ send_tombstones(void)
 
 	if (problem != NULL)
 		return;
+	tk_emit_begin_snapshot(tk_wal_position(), tk_date_read_rows(tk_wal_position(), true));
 	(void) tk_begin_block(id);
 	for (int i = 0; i < tk_mend_load->n; i++)
 	{
