@@ -32,7 +32,8 @@ FROM kafka.relay r"""
 # A renamed table has kept its copy although its name may not match.
 LIST_UNMATCHED = """
 SELECT DISTINCT "table"::text, name
-FROM kafka.pipeline_tables JOIN pg_class c ON c.oid = coalesce(pg_partition_root("table"), "table")
+FROM (SELECT "table" FROM kafka.pipeline_tables UNION SELECT "table" FROM kafka.relay_table WHERE %s) tables
+    JOIN pg_class c ON c.oid = coalesce(pg_partition_root("table"), "table")
     JOIN pg_namespace n ON n.oid = relnamespace, concat(nspname, '.', relname) name
 WHERE name !~* ('^(?:' || %s || ')$') OR name ~* ('^(?:' || nullif(%s, '') || ')$') ORDER BY 1"""
 
@@ -150,12 +151,14 @@ class RelayStep:
         return ["url"] * self.keeps_address + [f"{key}: {show(self.present.get(key))}" for key, value in wanted.items()
                                                if value != self.present.get(key)]
 
-    def list_unmatched(self, include: str, exclude: str | None) -> dict[str, str]:
+    def list_unmatched(self, include: str, exclude: str | None, also_unsent: bool = False) -> dict[str, str]:
         """Returns the sent tables that these patterns don't want, each with the name that patterns see."""
-        return dict(self.session.run(LIST_UNMATCHED, include, exclude))
+        return dict(self.session.run(LIST_UNMATCHED, also_unsent, include, exclude))
 
-    def list_leaving(self) -> dict[str, str]:
-        return self.list_unmatched(self.wanted.include, self.wanted.exclude) if self.changes_patterns() else {}
+    def list_leaving(self, also_unsent: bool = False) -> dict[str, str]:
+        if not self.changes_patterns():
+            return {}
+        return self.list_unmatched(self.wanted.include, self.wanted.exclude, also_unsent)
 
     def list_gaining_identity(self) -> dict[str, str]:
         """Returns the copies that pipelines may send once "set_replica_identity" is on, each with its name."""

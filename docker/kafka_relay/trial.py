@@ -169,7 +169,7 @@ class Trial:
         self.awaits_tables = self.relay.expects_tables()  # until there are stand-ins
         self.problems = check_options(session, settings.relay)
         self.has_valid_relay = not self.problems
-        self.leaving = self.relay.list_leaving() if self.has_valid_relay else {}  # the trial keeps their copies
+        self.leaving = self.relay.list_leaving(also_unsent=True) if self.has_valid_relay else {}  # a trial keeps them
         self.objections: list[Objection] = []
         self.lost: LostRelay | None = None  # until its slot is adopted
         self.dropped: list[str] = []  # the file's pipelines that the lost relay has dropped

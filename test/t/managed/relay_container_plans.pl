@@ -33,9 +33,10 @@ query($source, join ";\n", 'CREATE ROLE reader LOGIN REPLICATION; CREATE SCHEMA 
 	'CREATE TABLE visits (id int, ' . define_columns('public.visits') . ')',
 	'CREATE TABLE events (id int PRIMARY KEY, ' . define_columns('public.events') . ') PARTITION BY RANGE (id)',
 	'CREATE TABLE events_part PARTITION OF events DEFAULT',
-	'ALTER TABLE crm.users ADD twice int GENERATED ALWAYS AS (2 * id) STORED',
+	q(ALTER TABLE crm.users ADD derived text GENERATED ALWAYS AS (CASE WHEN id > 0 THEN 'value' END) STORED),
 	'CREATE UNLOGGED TABLE cache (id int PRIMARY KEY)',
 	map { "INSERT INTO $_ (id) VALUES (1)" } grep { !/_part$/ } sort keys %columns);
+push @{ $columns{'crm.users'} }, 'derived' if $source->pg_version >= 18;
 
 sub make_rules { return [ map { { pattern => $_->[0], mask => $_->[1] } } @_ ]; }
 
@@ -247,6 +248,14 @@ foreach my $role (qw(reader administrator))
 		my $what = join ', ', map { change($changed, @$_) } $step, map { $changes[ rand @changes ] } 1 .. int rand 3;
 
 		$file = $changed if try_file($changed, $what) && !grep { $_ == $step } @slips;
+	}
+
+	# The pipeline would take the copies that the relay gives up at the same time.
+	foreach my $patterns ([ '(public|crm)\..*', 'public\.orders' ], [ 'public\.orders', '.*' ])
+	{
+		$file->{source}{include} = $patterns->[0];
+		$file->{pipelines} = { NAME => { include => $patterns->[1] } };
+		ok(try_file($file, "include @$patterns"), 'the file is applied');
 	}
 	$container->kill_all;
 }
