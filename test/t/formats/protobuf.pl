@@ -131,7 +131,8 @@ $node->safe_psql('postgres', "CALL kafka.drop_pipeline('$_', force => true)") fo
 # A table that changes between its rows, and within a transaction
 #
 query($node, 'CREATE TABLE changed (id int PRIMARY KEY, a text, "b c" int, note text)');
-create_pipeline($node, "ddl_$_", tables => ['changed'], options => { envelope => 'plain', format => $_ }) foreach 'protobuf', 'json_schema';
+create_pipeline($node, "ddl_$_", tables => ['changed'], options => { envelope => 'plain', format => $_, auto_repair => 'off' })
+  foreach 'protobuf', 'json_schema';
 query($node, <<'SQL');
 INSERT INTO changed VALUES (1, 'x', 1, 'one');
 ALTER TABLE changed ADD total numeric;

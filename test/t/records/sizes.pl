@@ -140,8 +140,8 @@ settle($node, 'docs');
 query($node, q(INSERT INTO docs VALUES (500, repeat('z', 3000000))));
 all_sent($node, 'docs');
 
-# The automatic repair may have sent row 301 by now, which was a dead letter.
-is_deeply([ grep { $_ ne '{"id":301}' } map { $_->{key} } new_records('docs.public.docs', 1) ],
+# The automatic repair may have sent the rows by now that were dead letters.
+is_deeply([ grep { !/^\{"id":(301|40[0-4])\}$/ } map { $_->{key} } new_records('docs.public.docs', 1) ],
 	['{"id":500}'], 'a limit that was raised is known at the next start');
 query($node, q(CALL kafka.drop_pipeline('docs', force => true)));
 

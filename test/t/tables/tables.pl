@@ -123,6 +123,10 @@ sub make_change
 		!$next ? "kafka.remove_table('comes', 't')"
 	  : $current ? "kafka.set_table('comes', 't', " . quote($json->encode(\%set)) . ')'
 	  : "kafka.add_table('comes', 't', " . quote($json->encode($next)) . ')';
+
+	# A table that returns would keep the columns hidden that it has lacked before.
+	my $reveal = $next && !$current ?
+	  q(SELECT kafka.unmask('comes', NULL, array_agg(name::name)) FROM kafka.hidden_name HAVING count(*) > 0;) : '';
 	my $mark = $next ? quote($json->encode($next)) : 'NULL';
 
 	# A transaction that is prepared meanwhile: the change has to wait for it, and it is no part of what the change begins.
@@ -131,6 +135,7 @@ sub make_change
 BEGIN;
 INSERT INTO t (version) VALUES (100);
 SAVEPOINT before;
+$reveal
 SELECT $call;
 INSERT INTO marks (options) VALUES ($mark);
 INSERT INTO t (version) VALUES (101);
