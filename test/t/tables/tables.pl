@@ -126,7 +126,8 @@ sub make_change
 
 	# A table that returns would keep the columns hidden that it has lacked before.
 	my $reveal = $next && !$current ?
-	  q(SELECT kafka.unmask('comes', NULL, array_agg(name::name)) FROM kafka.hidden_name HAVING count(*) > 0;) : '';
+	  q(SELECT kafka.unmask('comes', NULL, array_agg(DISTINCT "column"::text)) FROM kafka.hidden_name
+		WHERE mask IS NOT NULL HAVING count(*) > 0;) : '';
 	my $mark = $next ? quote($json->encode($next)) : 'NULL';
 
 	# A transaction that is prepared meanwhile: the change has to wait for it, and it is no part of what the change begins.
