@@ -9,8 +9,8 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 
-# The warnings must stay until the test has read them, and a swap must give one.
-use_options(auto_repair => 'off', follow => 'table');
+# The warnings must stay until the test has read them. A swap and a generated column must give one.
+use_options(auto_repair => 'off', follow => 'table', generated_columns => \0);
 
 my $registry = SchemaRegistry->new(compatibility => 'BACKWARD');
 my $node = new_node('main', 'client_min_messages = warning');
