@@ -55,7 +55,7 @@ advise_on_left_topics(const TkPlannedPipeline *pipeline)
 		appendStringInfo(names, "%s%s", names->len > 0 ? ", " : "", strVal(lfirst(lc)));
 	if (names->len > 0)
 		(void) tk_report_row(pipeline->report, "erasure", TK_CHECK_OK,
-							 psprintf("deleted rows stay in these former topics of tables: %s", names->data),
+							 psprintf("deleted rows may stay in these former topics of tables: %s", names->data),
 							 "Delete these topics unless other tables use them.");
 }
 

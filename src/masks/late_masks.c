@@ -63,8 +63,8 @@ warn_of_left_topic(const TkSentTable *table, const char *topic, const char *colu
 		.has_whole_hint = true
 	};
 
-	warning.reason = psprintf("former topic \"%s\" of table %s keeps its records from before the mask of %s until you "
-							  "delete that topic", topic, tk_qualified_name(table->relid), columns);
+	warning.reason = psprintf("former topic \"%s\" of table %s may keep its records from before the mask of %s until "
+							  "you delete that topic", topic, tk_qualified_name(table->relid), columns);
 	warning.hint = "No rebuild reaches that topic, so delete it unless another table uses it.";
 	tk_warn(table->d, &warning);
 }

@@ -57,6 +57,7 @@
 #include "tables/leaves.h"
 #include "tables/snapshot_request.h"
 #include "tables/table_topic.h"
+#include "topics/archives.h"
 #include "topics/left_topics.h"
 #include "topics/topic_history.h"
 #include "warnings/kept_keys.h"
@@ -154,10 +155,11 @@ has_options_to_leave(const TkDefinition *d, const TkTouched *table)
 
 /*
  * The worker withdraws the warning if the topic has never got a record (worker/used_topics.c).  It can't tell that
- * after ALTER SCHEMA ... RENAME, which doesn't wait for the table's writers.
+ * after ALTER SCHEMA ... RENAME, which doesn't wait for the table's writers.  is_unused: only changes that the pipeline
+ * has yet to send can reach the topic, so the client gets no message.
  */
 static void
-warn_of_loss(const TkDefinition *d, const TkTouched *table)
+warn_of_loss(const TkDefinition *d, const TkTouched *table, bool is_unused)
 {
 	const char *name = quote_qualified_identifier(table->schema, table->name);
 	TkWarning	warning = {.kind = TK_WARNING_TABLE_GONE,.table = table->relid};
@@ -175,7 +177,10 @@ warn_of_loss(const TkDefinition *d, const TkTouched *table)
 	warning.reason = table->dropped ? psprintf("table %s was dropped, but its rows stay in its topic", name) :
 		psprintf("table %s has become %s, which is not sent, but its rows stay in its topic", name,
 				 tk_qualified_name(table->relid));
-	tk_warn(d, &warning);
+	if (!is_unused || warning.members == NIL || (entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(warning.kind)) != 0))
+		tk_warn(d, &warning);
+	else
+		(void) tk_store_warning(d, &warning);
 }
 
 /* Do the topic rules give the old and the new name the same topic?  If so, warns if the keys' schema or tag changes. */
@@ -225,6 +230,8 @@ warn_of_new_topic(const TkDefinition *d, const TkTouched *table)
 		warning.members = lappend_oid(warning.members, lfirst_oid(lc));
 		has_rows = has_rows || tk_has_rows(lfirst_oid(lc));
 	}
+	if (tk_is_archive(d, table->relid))
+		tk_withdraw_warnings(d, table->relid, TK_WARNING_BIT(TK_WARNING_RENAMED), NIL);
 	if (!has_rows)
 		return;
 	warning.reason = psprintf("table %s has become %s, and its new topic lacks the rows that exist already",
@@ -232,9 +239,18 @@ warn_of_new_topic(const TkDefinition *d, const TkTouched *table)
 	tk_warn(d, &warning);
 }
 
+/* Has the pipeline never written to the topic that the table had before the command? */
+static bool
+had_unwritten_topic(const TkDefinition *d, const TkTouched *table)
+{
+	const char *given = tk_given_topic(tk_load_table_entry(d, table->relid));
+
+	return tk_find_written_topic(d, tk_names_of_former_table(d, table->schema, table->name, given)->topic) == NULL;
+}
+
 /*
  * May the topic have keys of the table?  Not of a partition that one transaction detaches and drops or renames: it
- * has that topic for a moment, but the topic never gets the snapshot.
+ * has that topic for a moment, but the topic never gets the snapshot.  Nor of a table that one renames and drops.
  */
 static bool
 has_sent_keys(const TkDefinition *d, const TkTouched *table)
@@ -247,16 +263,22 @@ has_sent_keys(const TkDefinition *d, const TkTouched *table)
 
 		return is_passing ? tk_has_stale_keys(d, table->relid) : tk_has_any_keys(d, table->relid);
 	}
+	if (!table->written && tk_has_just_moved(d, table->relid) && had_unwritten_topic(d, table))
+		return false;
 	return (table->had_rows && (table->written || !tk_has_just_joined(d, table->relid))) ||
 		tk_has_stale_keys(d, table->relid);
 }
 
 /*
  * Stores the table's old name.  Returns whether its topic may have keys of it; even an empty table may have stale ones.
+ *
+ * The name of an archive with an unused topic is stored only for its options.  The next migration gives that name to its
+ * own old table, which would be sent whole as a successor.
  */
 static bool
-vacate(const TkDefinition *d, const TkTouched *table, bool sent)
+vacate(const TkDefinition *d, const TkTouched *table, bool sent, bool is_unused)
 {
+	const TkTableEntry *entry = is_unused ? tk_load_table_entry(d, table->relid) : NULL;
 	TkVacated	vacated = {.relid = table->relid};
 
 	if (!sent && !has_options_to_leave(d, table))
@@ -265,7 +287,8 @@ vacate(const TkDefinition *d, const TkTouched *table, bool sent)
 	vacated.types = table->dropped ? table->types : tk_column_types(table->relid, vacated.columns);
 	vacated.had_rows = sent && has_sent_keys(d, table);
 	vacated.kept_hidden = tk_load_kept_names(d, table->relid);
-	tk_vacate_name(d, table->schema, table->name, &vacated);
+	if (!is_unused || (entry != NULL && JB_ROOT_COUNT(entry->options) > 0))
+		tk_vacate_name(d, table->schema, table->name, &vacated);
 	return vacated.had_rows;
 }
 
@@ -311,7 +334,8 @@ follow_departure(const TkDefinition *d, const TkTouched *table)
 {
 	bool		renamed = !tk_has_kept_name(table);
 	bool		had_topic = renamed && was_sent(d, table);
-	bool		had_rows = renamed && vacate(d, table, had_topic);
+	bool		is_unused = had_topic && tk_is_archive(d, table->relid) && had_unwritten_topic(d, table);
+	bool		had_rows = renamed && vacate(d, table, had_topic, is_unused);
 
 	if (table->dropped)
 		(void) tk_take_column_events(d, table->relid, NULL);
@@ -326,7 +350,7 @@ follow_departure(const TkDefinition *d, const TkTouched *table)
 	if (!had_rows)
 		return;
 	if (table->dropped || !tk_publishes_table(d, table->relid))
-		warn_of_loss(d, table);
+		warn_of_loss(d, table, is_unused);
 	else if (!has_option_topic(d, table->relid) && !will_take_over(d, table->relid) && !keeps_topic(d, table))
 		warn_of_new_topic(d, table);
 }
@@ -389,6 +413,8 @@ warn_of_replacement(const TkDefinition *d, Oid relid, const TkVacated *vacated, 
 	TkWarning	warning = {.kind = TK_WARNING_REPLACED,.table = relid,.loses_no_rows = true};
 
 	tk_withdraw_left_topic(d, vacated->relid, tk_topic_of_table(d, relid, tk_load_table_entry(d, relid)));
+	if (vacated->relid != relid)
+		tk_make_archive(d, vacated->relid);
 
 	/* If the predecessor isn't sent any more, the new warning replaces all its warnings of stale keys. */
 	tk_withdraw_warnings(d, vacated->relid, keys && has_left(d, vacated->relid, relid) ?

@@ -25,8 +25,8 @@ extern void tk_warn_of_left_topic(const TkDefinition *d, Oid relid, const char *
 extern void tk_leave_scratch_topic(const TkDefinition *d, Oid relid, const TkTopicName *left, const char *taken);
 
 /*
- * Returns the topics (String) that have records of the table from before a rename, a new option topic, or a swap
- * whose scratch topic has not been emptied.  InvalidOid: of all tables that are sent.  This goes by kafka.written_tag.
+ * Returns the topics (String) that may have records of the table from before a rename, a new option topic, or a
+ * swap.  InvalidOid: of all tables that are sent.  This goes by kafka.written_tag.
  */
 extern List *tk_list_left_topics(const TkDefinition *d, Oid relid);
 

@@ -29,6 +29,7 @@
 #include "pipelines/snapshot_state.h"
 #include "protocol/pipeline.h"
 #include "tables/leaves.h"
+#include "topics/archives.h"
 #include "topics/topic_history.h"
 #include "verify/excuses.h"
 
@@ -51,7 +52,7 @@ has_cancelled_snapshot(const TkComparison *c)
 bool
 tk_has_whole_snapshot(const TkComparison *c)
 {
-	return tk_pipeline->options->snapshot && !has_cancelled_snapshot(c);
+	return tk_pipeline->options->snapshot && !has_cancelled_snapshot(c) && !tk_is_archive(tk_pipeline->definition, c->relid);
 }
 
 /* Has the table lost rows whose keys were meant to stay, or may it have had a TRUNCATE that was not sent? */

@@ -102,7 +102,7 @@ tk_check_rebuilding(TkComparison *c)
 	if (c->found.protected_keys > 0)
 		refuse_rebuild(c, ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST,
 					   psprintf("Topic \"%s\" may have the only copy of " INT64_FORMAT " rows that the table lacks, "
-								"as after a dropped partition or a restore.", c->topic, c->found.protected_keys),
+								"as after a swap, a dropped partition or a restore.", c->topic, c->found.protected_keys),
 					   psprintf("CALL kafka.verify(%s) shows some of their keys. To lose these rows, "
 								"CALL kafka.rebuild(%s, delete_archived => true).",
 								tk_quote_arguments(d, c->relid), tk_quote_arguments(d, c->relid)));

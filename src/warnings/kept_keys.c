@@ -371,28 +371,24 @@ tk_list_scratch_topics(const TkDefinition *d)
 List *
 tk_find_scratch_rows(const TkDefinition *d, const char *topic)
 {
-	return list_concat(find_rows("kept_keys", SHARE(d, topic, NULL)), find_rows("written_tag", SHARE(d, topic, NULL)));
+	return find_rows("kept_keys", SHARE(d, topic, NULL));
 }
 
-/* A row of kafka.written_tag has no time, which counts as 0. */
-static bool
-is_same_row(const TkRow *a, const TkRow *b)
-{
-	return get_time(a) == get_time(b) && !is_of_other(a, DatumGetObjectId(tk_get_value(b, "table")));
-}
-
-/* The rows that were not seen are those of a later table or swap. */
+/*
+ * The rows that were not seen are those of a later table or swap.  The row in kafka.written_tag stays, because the old
+ * records are readable until Kafka compacts them, and tk_list_left_topics() must go on naming the topic.
+ */
 void
 tk_forget_scratch_topic(const TkDefinition *d, const char *topic, const List *seen, bool is_empty)
 {
 	ListCell   *row;
 	const ListCell *lc;
 
-	foreach(row, is_empty ? tk_find_scratch_rows(d, topic) : find_rows("kept_keys", SHARE(d, topic, SCRATCH_TABLE)))
+	foreach(row, find_rows("kept_keys", SHARE(d, topic, is_empty ? NULL : SCRATCH_TABLE)))
 	{
 		foreach(lc, seen)
 		{
-			if (is_same_row(lfirst(lc), lfirst(row)))
+			if (get_time(lfirst(lc)) == get_time(lfirst(row)))
 				(void) tk_delete_row(lfirst(row));
 		}
 	}

@@ -666,13 +666,14 @@ tk_forget_dropped(const TkDefinition *d, const List *relids)
 	}
 }
 
-/* The rows of a condition stay, or the next review would find it anew. */
+/* The rows of a condition stay, or the next review would find it anew.  So does the mark of an archive. */
 int64
 tk_dismiss_warnings(const TkDefinition *d, Oid table, uint64 kinds)
 {
 	static TkStatement dismiss = {
 		"WITH events AS (DELETE FROM kafka.warning WHERE "
-		UNLOCKED("$2 IN (0, \"table\") AND kind = ANY ($3) AND kind <> ALL ($4)") " RETURNING \"table\", kind), "
+		UNLOCKED("$2 IN (0, \"table\") AND kind = ANY ($3) AND kind <> ALL ($4) AND NOT dismissed")
+		" RETURNING \"table\", kind), "
 		"conditions AS (UPDATE kafka.warning SET dismissed = true WHERE "
 		UNLOCKED("$2 IN (0, \"table\") AND kind = ANY ($3) AND kind = ANY ($4) AND NOT dismissed")
 		" RETURNING \"table\", kind) TABLE events UNION TABLE conditions",

@@ -187,6 +187,14 @@ has_copies($relay, $source, 'the copies follow swaps, detached partitions and dr
 has_same_records('the same records after swaps', qw(fees client.notes));
 is(list_warnings($relay), list_warnings($source), '... and the same warnings');
 
+query($source, 'CREATE TABLE rates (id int PRIMARY KEY); INSERT INTO rates VALUES (1)');
+settle_both();
+query($source, 'BEGIN; ALTER TABLE rates RENAME TO rates_old; CREATE TABLE rates (LIKE rates_old INCLUDING ALL); COMMIT');
+query($source, 'INSERT INTO rates_old VALUES (2)');
+has_same_records('the old table of a swap sends its later changes', 'rates_old');
+is(query($relay, q(SELECT kind, dismissed FROM kafka.warning WHERE "table" = 'rates_old'::regclass)), 'renamed|t',
+	'... and is an archive');
+
 query($source, 'CREATE TABLE made AS SELECT g AS id FROM generate_series(1, 3) g;
 	ALTER TABLE made ADD PRIMARY KEY (id)');
 catch_up($relay);

@@ -52,7 +52,7 @@ follow_warning_hint($node, 'logins', 'late_mask', [qr/rebuild/]);
 is(kinds_of($node, 'late', 'logins'), '', 'a rebuild ends it at once');
 unlike(join(' ', map { $_->{key} } consume('late.public.logins')), qr/ann/, '... and has removed the clear key');
 
-# A swap leaves the rows of its new table in the topic of that table's first name, unless auto_repair empties it.
+# A swap leaves the rows of its new table in the topic of that table's first name, also behind tombstones.
 foreach my $mode (qw(all off))
 {
 	my ($name, $kin) = ("heir_$mode", "kin_$mode");
@@ -69,12 +69,12 @@ foreach my $mode (qw(all off))
 	settle($node, $name);
 	if ($mode eq 'all')
 	{
-		wait_until { query($node, $check) !~ /former topics/ } 'the topic to be emptied';
+		wait_until { query($node, q(SELECT count(*) FROM kafka.kept_keys WHERE tag = '~')) == 0 } 'the tombstones';
 		is_deeply({ map { ($_->{key} => $_->{payload}) } consume($left) }, { '{"id":1}' => undef, '{"id":2}' => undef },
 			'each key in the topic that a swap has left ends with a tombstone');
-		next;
 	}
-	like(query($node, $check), qr/former topics of tables: $left"/, 'without auto_repair, check() names that topic');
+	like(query($node, $check), qr/former topics of tables: $left"/, "auto_repair $mode: check() names that topic");
+	next if $mode eq 'all' && !is_check_all();
 
 	query($node, qq(SELECT kafka.set_table('$name', '$kin', '{"mask": {"email": "omit"}}')));
 	like(query($node, $warning), qr/^topic "$name.public.$kin" .*\|Copies of the table keep an omitted column/,

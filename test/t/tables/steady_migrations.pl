@@ -124,7 +124,7 @@ SQL
 settle($node, 'steady');
 query($node, 'BEGIN; ALTER TABLE pay RENAME TO pay_2025; CREATE TABLE pay (LIKE pay_2025 INCLUDING ALL); COMMIT');
 is(query($node, q(SELECT kind FROM kafka.warnings WHERE "table" = 'pay_2025'::regclass)),
-	'renamed', 'an old table that passes its option topic on is warned that its new topic lacks its rows');
+	'', 'an old table that passes its option topic on is an archive, and has no warning');
 query($node, <<'SQL');
 SELECT kafka.set_table('steady', 'pay_2025', '{"topic": "steady.old_payments"}');
 INSERT INTO pay VALUES (2, 'b');

@@ -1,10 +1,12 @@
 # The automatic repair empties the topic that the new table of a swap has left, and no other topic.
+# It doesn't copy the old table.
 use strict;
 use warnings;
 
 use AutoRepair;
 use KafkaRequest ();
 use Rebuild qw(commit_offsets commit_all_read list_ops await_notice);
+use Swaps qw(warnings_of);
 use Test::More;
 use TransactionalKafka;
 use Verify qw(plant);
@@ -81,6 +83,67 @@ set_failpoint($node, '');
 settle($node, 'scratch');
 my %last = map { ($_->{key} => $_->{payload}) } consume('scratch.public.raced_new');
 ok(defined $last{'{"id":2}'} && defined $last{'{"id":3}'}, 'a table that takes the name meanwhile keeps its rows');
+
+# The old table of a swap is an archive.
+sub retire { return "ALTER TABLE $_[0] RENAME TO $_[0]_old; ALTER TABLE $_[0]_new RENAME TO $_[0]"; }
+
+# The pipeline has done the repairs that were due before those of a later rename.
+sub await_repairs
+{
+	my ($witness) = @_;
+
+	create_table($witness, 1);
+	run("ALTER TABLE $witness RENAME TO ${witness}_2");
+	becomes($node, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'renamed'), 0, 'a plain rename is repaired');
+	is(ops_of("${witness}_2"), 'r1', '... by sending its rows');
+	return query($node, "SELECT kafka.dismiss_warnings('scratch', '${witness}_2')");
+}
+
+sub is_unsent
+{
+	my ($table, $name) = @_;
+
+	return is(query($node, "SELECT count(*) FROM kafka.written_topic WHERE topic = 'scratch.public.${table}'"), 0, $name);
+}
+
+query($node, q(SELECT kafka.dismiss_warnings('scratch')));
+my @retired = qw(idle changed asked undone brief);
+run(join ';', map { "CREATE TABLE $_ (id int PRIMARY KEY, phone text); INSERT INTO $_ VALUES (1, 'a'), (2, 'b')" }
+	  map { ($_, "${_}_new") } @retired);
+unlike(warnings_of($node, 'BEGIN;' . retire($_) . '; COMMIT'), qr/lacks the rows/, "$_: a swap doesn't warn of the old table")
+  foreach qw(idle changed asked undone);
+unlike(warnings_of($node, 'BEGIN;' . retire('brief') . '; DROP TABLE brief_old; COMMIT'), qr/brief_old/,
+	'... nor if it drops that table');
+await_repairs('first');
+is_unsent("${_}_old", "$_: the rows of the old table are not sent") foreach @retired;
+is(query($node, q(SELECT count(*) FROM kafka.warnings WHERE reason ~ '_old')), 0, '... and no warning is left');
+
+query($node, q(SELECT kafka.dismiss_warnings('scratch')));
+run('INSERT INTO changed_old VALUES (3); ALTER TABLE changed_old ADD n int DEFAULT 1');
+warnings_become($node, '', 'an archive gets a column');
+is(ops_of('changed_old'), 'c3 r3', '... and only its later rows are sent');
+like(warnings_of($node, 'DROP TABLE changed_old'), qr/rows stay in its topic/, '... so that its DROP warns');
+query($node, q(SELECT kafka.dismiss_warnings('scratch')));
+is(warnings_of($node, 'DROP TABLE idle_old'), '', 'the DROP of an unchanged archive does not');
+warnings_become($node, '', '... and leaves no warning');
+query($node, q(CALL kafka.repair('scratch', 'asked_old')));
+is(ops_of('asked_old'), 'r1 r2', "a user's repair sends an archive");
+
+run(q(UPDATE undone SET phone = 'new'; UPDATE undone_old SET phone = 'old' WHERE id = 1));
+run('BEGIN; ALTER TABLE undone RENAME TO undone_failed; ALTER TABLE undone_old RENAME TO undone; COMMIT');
+run('CREATE TABLE idle_new (LIKE idle INCLUDING ALL); INSERT INTO idle_new TABLE idle');
+run('BEGIN;' . retire('idle') . '; COMMIT');
+await_repairs('second');
+is_mirrored($node, 'scratch.public.undone', 'TABLE undone', 'a swap that is undone leaves the topic equal to its table');
+is_unsent('idle_old', "the next migration's archive is not sent either");
+
+await_emptied('brief_new');
+query($node, q(SELECT kafka.set_table('scratch', 'brief', '{"mask": {"phone": {"replace": "*"}}}')));
+settle($node, 'scratch');
+like(warnings_of($node, q(CALL kafka.rebuild('scratch', 'brief'))), qr/former topic "scratch.public.brief_new"/,
+	'a rebuild names a scratch topic that has its tombstones');
+like(query($node, q(SELECT reason FROM kafka.warnings WHERE kind = 'late_mask')), qr/^former topic "scratch.public.brief_new"/,
+	'... and so does late_mask');
 
 # These topics keep their rows.
 run(q(SELECT kafka.alter_pipeline('scratch', '{"auto_repair": "rows"}')));
