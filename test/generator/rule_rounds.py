@@ -37,7 +37,7 @@ class RoundWithRules(Round):
             "exclude": rf".*\.{UNSENT}\d+" if self.takes_new_tables else None,
             "partitions": "leaf" if self.random.random() < 0.25 and self.membership == "patterns" else None,
             "column_defaults": "schema" if self.debezium_scalars else None}
-        if self.membership == "all_tables":  # A detached partition gets a topic, whose old rows must be masked too.
+        if self.takes_new_tables:  # The old rows of a detached partition or a replaced table must be masked too.
             options["resend_history"] = True
         self.options = {name: value for name, value in options.items() if value is not None}
         paused, restored = self.random.sample(range(2, self.turns + 1), 2)

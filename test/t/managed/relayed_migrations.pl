@@ -189,10 +189,10 @@ is(list_warnings($relay), list_warnings($source), '... and the same warnings');
 
 query($source, 'CREATE TABLE rates (id int PRIMARY KEY); INSERT INTO rates VALUES (1)');
 settle_both();
-query($source, 'BEGIN; ALTER TABLE rates RENAME TO rates_old; CREATE TABLE rates (LIKE rates_old INCLUDING ALL); COMMIT');
-query($source, 'INSERT INTO rates_old VALUES (2)');
-has_same_records('the old table of a swap sends its later changes', 'rates_old');
-is(query($relay, q(SELECT kind, dismissed FROM kafka.warning WHERE "table" = 'rates_old'::regclass)), 'renamed|t',
+query($source, 'BEGIN; ALTER TABLE rates RENAME TO rates_2025; CREATE TABLE rates (LIKE rates_2025 INCLUDING ALL); COMMIT');
+query($source, 'INSERT INTO rates_2025 VALUES (2)');
+has_same_records('the old table of a swap sends its later changes', 'rates_2025');
+is(query($relay, q(SELECT kind, dismissed FROM kafka.warning WHERE "table" = 'rates_2025'::regclass)), 'renamed|t',
 	'... and is an archive');
 
 query($source, 'CREATE TABLE made AS SELECT g AS id FROM generate_series(1, 3) g;
