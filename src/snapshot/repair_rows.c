@@ -22,6 +22,7 @@
 #include "pipelines/definitions.h"
 #include "pipelines/repair_queue.h"
 #include "protocol/append.h"
+#include "protocol/control.h"
 #include "protocol/pipeline.h"
 #include "protocol/repair_requests.h"
 #include "registry/read_rate.h"
