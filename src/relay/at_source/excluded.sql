@@ -95,6 +95,7 @@ BEGIN
 	FROM unnest(restored) names JOIN pg_namespace n ON n.nspname = names ->> 'schema'
 		JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = names ->> 'name';
 END $$;
+SELECT kafka_relay_NAME.renumber_exclusions() FROM kafka_relay_NAME.heartbeat;
 
 -- Returns the unpublished tables that this transaction may have detached from a parent.  PostgreSQL reports only the
 -- parent.  But DETACH locks the partition, and replaces the catalog row of each column except for the system columns.

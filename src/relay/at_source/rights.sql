@@ -148,6 +148,9 @@ BEGIN
 	PERFORM kafka_relay_NAME.enforce_settings(kafka_relay_NAME.settings() || jsonb_object_agg(name, false))
 	FROM unnest('{children, generated_columns, set_replica_identity}'::text[]) name
 	WHERE options -> name = 'false';
+
+	-- In a restored source the notes must find their tables before any table is published.
+	PERFORM kafka_relay_NAME.renumber_exclusions();
 	PERFORM kafka_relay_NAME.create_publications();
 END $$;
 

@@ -46,9 +46,6 @@ BEGIN
 			USING ERRCODE = 'duplicate_object',
 			HINT = format('Run ALTER PUBLICATION %I OWNER TO %I.', stranger.pubname, current_user);
 	END IF;
-
-	-- In a restored source the notes must find their tables before any table is published.
-	PERFORM kafka_relay_NAME.renumber_exclusions();
 	FOR command IN
 		SELECT format(CASE WHEN p.oid IS NULL THEN 'CREATE PUBLICATION %I WITH' ELSE 'ALTER PUBLICATION %I SET' END
 			|| ' (publish = %L, publish_via_partition_root = false%s)', 'kafka_relay_NAME_' || kind || n, actions,
