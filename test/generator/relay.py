@@ -298,6 +298,7 @@ class RoundWithRelay(Round):
         mirror.describe()
         mirror.facts = scenario.facts | {"warns": scenario["warns"] | list_relay_warnings(scenario),
                                          "repeats": scenario["repeats"] or scenario.is_copied_again,
+                                         "lacks_generated": any(column.generated for column in scenario.columns),
                                          "gaps": scenario["gaps"] or scenario.comparison.counts["unpublished"] > 0}
         if not self.stores:
             mirror.facts |= supplied.list_facts(scenario, mirror["warns"])

@@ -21,7 +21,7 @@ from values import TYPES
 FIRST_FACTS = {"name": "t", "options": {}, "warns": frozenset(), "repeats": False, "gaps": False, "keyless": False,
                "auto_delete": (), "losses": frozenset(), "only_copies": frozenset(), "widened_rows": 0,
                "new_values": False, "new_keys": False, "truncated_tree": False, "misplaced": False,
-               "left_with": (), "cancelled": False}
+               "left_with": (), "cancelled": False, "lacks_generated": False}
 
 DESCRIBE = """PREPARE describe(text) AS
 SELECT attrelid, attnum, attname, format_type(atttypid, atttypmod), attnotnull, attgenerated <> ''

@@ -63,6 +63,7 @@ def is_incomplete(scenario, found):
     """Does the topic lack rows or values, although the records that it has match?"""
     return (scenario["layout"] == "inheritance" and has_rows_in_children(scenario)
             or not scenario.round.sends_generated and any(column.generated for column in scenario.columns)
+            or scenario["lacks_generated"]
             or not scenario.round.fetches and "have a placeholder" in (found["reason"] or ""))
 
 
