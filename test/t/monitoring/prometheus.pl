@@ -211,8 +211,8 @@ subtest 'the alerts' => sub {
 		return join ' ', sort map { "$_->{labels}{alertname}:" . ($_->{labels}{pipeline} // '') } @alerts;
 	};
 
-	# The dead letter is missing in the table's topic, so it causes a warning too.
-	my $expected = 'KafkaPipelineDeadLetters:busy KafkaPipelineStopped:broken KafkaTopicMayDiffer:busy';
+	# The dead letter is missing in the table's topic, so it causes a warning, and the automatic repair finds a difference.
+	my $expected = 'KafkaPipelineDeadLetters:busy KafkaPipelineStopped:broken KafkaTopicDiffers:busy KafkaTopicMayDiffer:busy';
 	wait_until { $firing->() eq $expected } sub { "the alerts $expected, instead of " . $firing->() };
 	is(join(' ', map { $_->{health} } rules()), join(' ', map { 'ok' } alerts()), 'all of them can be evaluated');
 
