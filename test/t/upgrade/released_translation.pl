@@ -89,7 +89,9 @@ $container->kill_all;
 $container->choose_release(undef);
 $container->write_file($file);
 start_and_write('after the update');
-like($container->run_script(['plan']), qr/^0: Nothing would change/, 'the same file changes nothing');
+like($container->run_script(['plan']),
+	qr/^0: (?:(?:relay|pipeline) \S+\n|  = the default of an earlier release .*\n)*Nothing would change/,
+	'the same file changes nothing');
 
 $container->write_file("$file$later");
 like($container->run_script(['apply']), qr/^0: .*The defaults are those of Debezium 1\.9/s, 'the log names the version');
