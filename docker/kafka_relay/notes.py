@@ -42,7 +42,7 @@ def await_note(session: Session, pipeline: str, state: str, list_noted: Callable
     """Waits until the notes show a pipeline in this state, which is "paused" or "dropped". Warns if they don't."""
     deadline, cause = time.monotonic() + seconds, None
     try:
-        with show_progress("waiting until the source knows of that"):
+        with show_progress(f"waiting until the source knows that the pipeline is {state}"):
             while relays := session.run(READ_CONNECTION):
                 if pipeline in list_noted(read_source(session, *relays[0])["notes"]):
                     return

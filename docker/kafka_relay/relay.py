@@ -151,14 +151,14 @@ class RelayStep:
         return ["url"] * self.keeps_address + [f"{key}: {show(self.present.get(key))}" for key, value in wanted.items()
                                                if value != self.present.get(key)]
 
-    def list_unmatched(self, include: str, exclude: str | None, also_unsent: bool = False) -> dict[str, str]:
-        """Returns the sent tables that these patterns don't want, each with the name that patterns see."""
-        return dict(self.session.run(LIST_UNMATCHED, also_unsent, include, exclude))
-
     def list_leaving(self, also_unsent: bool = False) -> dict[str, str]:
+        """Returns the sent tables that new patterns don't want, each with the name that patterns see.
+
+        also_unsent: also the copies that no pipeline sends
+        """
         if not self.changes_patterns():
             return {}
-        return self.list_unmatched(self.wanted.include, self.wanted.exclude, also_unsent)
+        return dict(self.session.run(LIST_UNMATCHED, also_unsent, self.wanted.include, self.wanted.exclude))
 
     def list_gaining_identity(self) -> dict[str, str]:
         """Returns the copies that pipelines may send once "set_replica_identity" is on, each with its name."""
