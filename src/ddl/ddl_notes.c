@@ -17,6 +17,7 @@
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
 #include "commands/extension.h"
 #include "executor/spi.h"
@@ -185,6 +186,10 @@ tk_watch_object_access(ObjectAccessType access, Oid class, Oid object, int colum
 
 	if (class == InheritsRelationId && access == OAT_POST_ALTER)
 		tk_note(TK_NOTE_MOVED, object, ((const ObjectAccessPostAlter *) arg)->auxiliary_id, NULL);
+
+	/* From version 18 on, ADD PRIMARY KEY USING INDEX may change no relation, but only the row of pg_index. */
+	if (class == IndexRelationId && access == OAT_POST_ALTER)
+		note_table(TK_NOTE_CHANGED, object);
 	if (class != RelationRelationId)
 		return;
 	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER)

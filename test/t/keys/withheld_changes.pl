@@ -57,6 +57,11 @@ SQL
 	gets('t', 'c3 u3', 'updates are sent again');
 	like(repair($node, 'withheld', 't', delete_stale => 1), qr/^equal: 2 matching/, 'repair() mends the topic');
 	is(kinds_of($node, 'withheld', 't'), '', '... and settles the warnings');
+
+	query($node, 'CREATE TABLE u (id int PRIMARY KEY); INSERT INTO u VALUES (1); CREATE UNIQUE INDEX u_id ON u (id)');
+	query($node, 'BEGIN; ALTER TABLE u DROP CONSTRAINT u_pkey; ALTER TABLE u ADD PRIMARY KEY USING INDEX u_id; COMMIT');
+	query($node, 'UPDATE u SET id = 1');
+	gets('u', 'c1 u1', 'a primary key that takes an existing index brings the updates back');
 };
 
 subtest 'other ways to lose the identity' => sub {
