@@ -76,8 +76,12 @@ BEGIN
 END $$;
 
 -- Gives each restored note the OID that its table has now.  That OID may be in the name of another restored note, so
--- all of them are dropped first.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.renumber_exclusions() RETURNS void LANGUAGE plpgsql AS $$
+-- all of them are dropped first.  The event triggers call this function before they use a note.  So either all notes
+-- are restored ones or none is, and the first tells.
+--
+-- If no table has a note's name, the present command may have renamed it.  So the tables that this command has "altered"
+-- get the note, unless they are published.
+CREATE OR REPLACE FUNCTION kafka_relay_NAME.renumber_exclusions(altered oid[]) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
 	restored jsonb[] := '{}';
 	note record;
@@ -86,16 +90,20 @@ BEGIN
 		SELECT oid, obj_description(oid, 'pg_proc') AS names FROM pg_proc
 		WHERE pronamespace = 'kafka_relay_NAME'::regnamespace AND proname ~ '^excluded_\d+$'
 	LOOP
-		IF note.names::jsonb ? 'schema' AND note.names::jsonb ->> 'note' <> note.oid::text THEN
+		EXIT WHEN note.names::jsonb ->> 'note' = note.oid::text;
+		IF note.names::jsonb ? 'schema' THEN
 			restored := restored || note.names::jsonb;
 			EXECUTE format('DROP FUNCTION %s', note.oid::regprocedure);
 		END IF;
 	END LOOP;
-	PERFORM kafka_relay_NAME.note_exclusion(c.oid, names ->> 'root')
-	FROM unnest(restored) names JOIN pg_namespace n ON n.nspname = names ->> 'schema'
-		JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = names ->> 'name';
+	PERFORM kafka_relay_NAME.note_exclusion(t, names ->> 'root')
+	FROM unnest(restored) names, unnest(coalesce(
+		(SELECT array_agg(c.oid) FROM pg_namespace n JOIN pg_class c ON c.relnamespace = n.oid
+			WHERE n.nspname = names ->> 'schema' AND c.relname = names ->> 'name'),
+		ARRAY(SELECT oid FROM pg_class WHERE oid = ANY (altered) AND relkind IN ('r', 'p')
+			AND (kafka_relay_NAME.find_membership(oid)).id IS NULL))) t;
 END $$;
-SELECT kafka_relay_NAME.renumber_exclusions() FROM kafka_relay_NAME.heartbeat;
+SELECT kafka_relay_NAME.renumber_exclusions(NULL) FROM kafka_relay_NAME.heartbeat;
 
 -- Returns the unpublished tables that this transaction may have detached from a parent.  PostgreSQL reports only the
 -- parent.  But DETACH locks the partition, and replaces the catalog row of each column except for the system columns.

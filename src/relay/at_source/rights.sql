@@ -150,7 +150,7 @@ BEGIN
 	WHERE options -> name = 'false';
 
 	-- In a restored source the notes must find their tables before any table is published.
-	PERFORM kafka_relay_NAME.renumber_exclusions();
+	PERFORM kafka_relay_NAME.renumber_exclusions(NULL);
 	PERFORM kafka_relay_NAME.create_publications();
 END $$;
 

@@ -106,6 +106,7 @@ BEGIN
 		RETURN;
 	END IF;
 
+	PERFORM kafka_relay_NAME.renumber_exclusions(CASE WHEN created IS NULL THEN relations END);
 	PERFORM kafka_relay_NAME.follow_excluded(partrelid) FROM pg_partitioned_table
 	WHERE callers IS NOT NULL AND partrelid = ANY (relations);
 	PERFORM kafka_relay_NAME.rename_exclusion(r) FROM unnest(relations) r;
@@ -156,6 +157,7 @@ BEGIN
 				AND EXISTS (SELECT FROM pg_class c WHERE c.oid = l.relation AND c.relkind = 'r' AND c.relreplident = 'i'
 					AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisreplident) OFFSET 0));
 	END IF;
+	PERFORM kafka_relay_NAME.renumber_exclusions(NULL) WHERE tables IS NOT NULL;
 	PERFORM kafka_relay_NAME.forget_loans(t), kafka_relay_NAME.forget_identity(t), kafka_relay_NAME.forget_exclusion(t)
 	FROM unnest(tables) t;
 	PERFORM kafka_relay_NAME.announce_drops(tables, '{}');

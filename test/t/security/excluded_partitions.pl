@@ -5,7 +5,7 @@ use warnings;
 
 use ManagedSource;
 use PostgreSQL::Test::Utils qw(slurp_file);
-use SourceUpgrade qw(restore_dump upgrade_source);
+use SourceUpgrade qw(release_source restore_dump resync_unchanged upgrade_source);
 use Test::More;
 use TransactionalKafka;
 
@@ -150,6 +150,14 @@ if (is_check_all())
 	$source = upgrade_source($relay, $source, 'restored', by => \&restore_dump);
 	query($source, 'ALTER TABLE archive RENAME TO archive_2');
 	is(list_tables($copied_archive), '', '... and when the source is restored from a dump');
+
+	query($source, 'CREATE TABLE cards_7 PARTITION OF cards FOR VALUES IN (7);
+		ALTER TABLE cards DETACH PARTITION cards_7; ALTER TABLE cards_7 RENAME TO archive_7');
+	release_source($relay);
+	$source = restore_dump($source, 'migrated');
+	query($source, 'ALTER TABLE archive_2 RENAME TO archive_3; ALTER TABLE archive_7 ADD note text');
+	resync_unchanged($relay);
+	is(list_tables($copied_archive), '', '... also if a migration comes before resync_relay, and the dump has the triggers');
 }
 
 done_testing();
