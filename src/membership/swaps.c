@@ -214,7 +214,7 @@ will_take_over(const TkDefinition *d, Oid relid)
 
 /*
  * Warns that a renamed table's new topic lacks its rows, unless tk_follow_rename() has just restarted the table's
- * snapshot.
+ * snapshot.  An archive stays one.  It may be in use if it gets another name, and only then its warning shows again.
  */
 static void
 warn_of_new_topic(const TkDefinition *d, const TkTouched *table)
@@ -231,7 +231,12 @@ warn_of_new_topic(const TkDefinition *d, const TkTouched *table)
 		has_rows = has_rows || tk_has_rows(lfirst_oid(lc));
 	}
 	if (tk_is_archive(d, table->relid))
+	{
+		if (strcmp(table->name, get_rel_name(table->relid)) == 0)
+			return;
 		tk_withdraw_warnings(d, table->relid, TK_WARNING_BIT(TK_WARNING_RENAMED), NIL);
+		warning.traits = TK_TRAIT_CHOSEN;
+	}
 	if (!has_rows)
 		return;
 	warning.reason = psprintf("table %s has become %s, and its new topic lacks the rows that exist already",
@@ -272,8 +277,8 @@ has_sent_keys(const TkDefinition *d, const TkTouched *table)
 /*
  * Stores the table's old name.  Returns whether its topic may have keys of it; even an empty table may have stale ones.
  *
- * The name of an archive with an unused topic is stored only for its options.  The next migration gives that name to its
- * own old table, which would be sent whole as a successor.
+ * The next migration gives the name of an archive to its own old table, which would be sent whole as a successor.  So if
+ * the archive's topic is unused, that name is stored only for a filter.  Hidden columns stay hidden by their names.
  */
 static bool
 vacate(const TkDefinition *d, const TkTouched *table, bool sent, bool is_unused)
@@ -287,7 +292,7 @@ vacate(const TkDefinition *d, const TkTouched *table, bool sent, bool is_unused)
 	vacated.types = table->dropped ? table->types : tk_column_types(table->relid, vacated.columns);
 	vacated.had_rows = sent && has_sent_keys(d, table);
 	vacated.kept_hidden = tk_load_kept_names(d, table->relid);
-	if (!is_unused || (entry != NULL && JB_ROOT_COUNT(entry->options) > 0))
+	if (!is_unused || (entry != NULL && tk_has_option(entry->options, "where")))
 		tk_vacate_name(d, table->schema, table->name, &vacated);
 	return vacated.had_rows;
 }

@@ -376,11 +376,13 @@ BEGIN
 		AND NOT EXISTS (SELECT FROM kafka.relay_list_differences(p));
 
 	-- An inherited warning keeps the state of its repair, so that auto_repair doesn't repeat a finished one.  The
-	-- member 0 marks a warning whose only cause is a rewrite (../rewrites.c).
+	-- member 0 marks a warning whose only cause is a rewrite (../rewrites.c).  The trait 128 is TK_TRAIT_CHOSEN.
 	FOR w IN SELECT * FROM kafka.relay_list_heirs_warnings(p, gap, sent) LOOP
 		PERFORM kafka.relay_warn(id, w.root, w.kind, w.why, w.members);
 		UPDATE kafka.warning
 		SET member = CASE WHEN w.repair ? 'only_rewritten' AND member = w.root THEN 0 ELSE member END,
+			traits = CASE WHEN w.repair ? 'chosen' THEN coalesce(traits, 0) | 128 ELSE traits END,
+			dismissed = w.repair ? 'dismissed',
 			(tried_with, failures, auto_repair) = (SELECT (w.repair -> 'tried_with')::bigint, 0,
 				'the repair on the lost relay has left this warning' WHERE w.repair ? 'tried_with')
 		WHERE pipeline_id = id AND "table" = w.root AND kind = w.kind AND w.repair IS NOT NULL;

@@ -172,6 +172,9 @@ COMMENT ON FUNCTION kafka.relay_note_file(jsonb) IS 'internal: what tells a VACU
 --
 -- A snapshot is "unfinished" if the initial one has yet to begin, if one has begun and Kafka lacks some of its rows, or
 -- if one has been requested.  "doubted" leaves out verifications and refills, which are no sign that a topic is wrong.
+--
+-- A warning with the trait 128, TK_TRAIT_CHOSEN, is noted even if it is dismissed.  It keeps auto_repair from sending the
+-- rows of a swap's old table or of a cancelled snapshot.
 CREATE FUNCTION kafka.relay_note_copies(p kafka.pipeline) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT jsonb_strip_nulls(jsonb_build_object('is', 'copy', 'oid', t.source_oid::bigint, 'name', copy::text,
@@ -214,10 +217,12 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 			FROM (
 				SELECT "table", kind, jsonb_strip_nulls(jsonb_build_object(
 					'only_rewritten', nullif(max(member) = 0, false),
+					'chosen', nullif(bool_and(is_chosen), false), 'dismissed', nullif(bool_and(dismissed), false),
 					'tried_with', CASE WHEN min(tried_with) = max(tried_with)
 						AND bool_and(failures IS NOT DISTINCT FROM 0 AND retry_at IS NULL) THEN min(tried_with) END))
-				FROM kafka.warning
-				WHERE pipeline_id = p.pipeline_id AND NOT dismissed AND kind NOT IN ('kept_hidden', 'hidden_name')
+				FROM kafka.warning, LATERAL (SELECT traits & 128 IS NOT DISTINCT FROM 128) c (is_chosen)
+				WHERE pipeline_id = p.pipeline_id AND (is_chosen OR NOT dismissed)
+					AND kind NOT IN ('kept_hidden', 'hidden_name')
 				GROUP BY 1, 2) k ("table", kind, repair)
 			GROUP BY 1) w ("table", kinds, repairs) ON w."table" = copy
 $$;

@@ -90,11 +90,11 @@ sub retire { return "ALTER TABLE $_[0] RENAME TO $_[0]_old; ALTER TABLE $_[0]_ne
 # The pipeline has done the repairs that were due before those of a later rename.
 sub await_repairs
 {
-	my ($witness) = @_;
+	my ($witness, $lasting) = @_;
 
 	create_table($witness, 1);
 	run("ALTER TABLE $witness RENAME TO ${witness}_2");
-	becomes($node, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'renamed'), 0, 'a plain rename is repaired');
+	becomes($node, q(SELECT count(*) FROM kafka.warnings WHERE kind = 'renamed'), $lasting // 0, 'a plain rename is repaired');
 	is(ops_of("${witness}_2"), 'r1', '... by sending its rows');
 	return query($node, "SELECT kafka.dismiss_warnings('scratch', '${witness}_2')");
 }
@@ -107,11 +107,11 @@ sub is_unsent
 }
 
 query($node, q(SELECT kafka.dismiss_warnings('scratch')));
-my @retired = qw(idle changed asked undone brief);
+my @retired = qw(idle changed asked undone brief moved);
 run(join ';', map { "CREATE TABLE $_ (id int PRIMARY KEY, phone text); INSERT INTO $_ VALUES (1, 'a'), (2, 'b')" }
 	  map { ($_, "${_}_new") } @retired);
 unlike(warnings_of($node, 'BEGIN;' . retire($_) . '; COMMIT'), qr/lacks the rows/, "$_: a swap doesn't warn of the old table")
-  foreach qw(idle changed asked undone);
+  foreach qw(idle changed asked undone moved);
 unlike(warnings_of($node, 'BEGIN;' . retire('brief') . '; DROP TABLE brief_old; COMMIT'), qr/brief_old/,
 	'... nor if it drops that table');
 await_repairs('first');
@@ -136,6 +136,30 @@ run('BEGIN;' . retire('idle') . '; COMMIT');
 await_repairs('second');
 is_mirrored($node, 'scratch.public.undone', 'TABLE undone', 'a swap that is undone leaves the topic equal to its table');
 is_unsent('idle_old', "the next migration's archive is not sent either");
+
+sub migrate_masked
+{
+	run('CREATE TABLE idle_new (LIKE idle INCLUDING ALL); INSERT INTO idle_new TABLE idle');
+	return run('BEGIN;' . retire('idle') . '; COMMIT');
+}
+run(q(DROP TABLE idle_old; ALTER TABLE idle ADD pin int; SELECT kafka.set_table('scratch', 'idle', '{"mask": {"pin": "omit"}}')));
+migrate_masked();
+run('DROP TABLE idle_old');
+migrate_masked();
+run(q(CREATE SCHEMA attic; SELECT kafka.alter_pipeline('scratch', '{"include": "(public|attic)[.].*"}')));
+await_repairs('third');
+is_unsent('idle_old', '... nor if the earlier archive had masks');
+run('DROP TABLE idle_old; CREATE TABLE idle_old (LIKE idle INCLUDING ALL)');
+is(query($node, q(SELECT sent_as FROM kafka.pipeline_columns WHERE "table" = 'idle_old'::regclass AND "column" = 'pin')),
+	'omit', "a new table with an archive's name hides the masked column");
+
+unlike(warnings_of($node, 'ALTER TABLE moved_old SET SCHEMA attic'), qr/lacks the rows/, 'an archive moves quietly');
+await_repairs('fourth');
+like(warnings_of($node, 'ALTER TABLE attic.moved_old RENAME TO moved_2026'), qr/lacks the rows/,
+	'... and is warned of under another name');
+await_repairs('fifth', 1);
+is(query($node, q(SELECT count(*) FROM kafka.written_topic WHERE topic ~ 'attic')), 0, '... but its rows are not sent');
+query($node, q(SELECT kafka.dismiss_warnings('scratch')));
 
 await_emptied('brief_new');
 query($node, q(SELECT kafka.set_table('scratch', 'brief', '{"mask": {"phone": {"replace": "*"}}}')));
