@@ -188,8 +188,8 @@ def remove_clear_values(w: Warned) -> list[Step]:
         return [Step(w.hint)]
     if not w.is_sent:
         return hide_copy(w)
-    ending = ("Copies of the table keep an omitted column until you clear it there. The warning ends when Kafka has "
-              "dropped these records.")
+    ending = ("Copies of the table keep an omitted or renamed column until you clear it there. The warning ends when "
+              "Kafka has dropped these records.")
     if not (w.key and w.topic):
         return [w.dismiss(f"{ending} To accept that they stay until then")]
     return rebuild(w, f"{ending} To remove them now")

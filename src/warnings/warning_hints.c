@@ -26,7 +26,7 @@
 #include "warnings/warning_hints.h"
 #include "warnings/warning_messages.h"
 
-#define LATE_MASK_HINT "Copies of the table keep an omitted column until you clear it there. " \
+#define LATE_MASK_HINT "Copies of the table keep an omitted or renamed column until you clear it there. " \
 	"The warning ends when Kafka has dropped these records."
 
 /* What a hint depends on */

@@ -77,7 +77,7 @@ foreach my $mode (qw(all off))
 	next if $mode eq 'all' && !is_check_all();
 
 	query($node, qq(SELECT kafka.set_table('$name', '$kin', '{"mask": {"email": "omit"}}')));
-	like(query($node, $warning), qr/^topic "$name.public.$kin" .*\|Copies of the table keep an omitted column/,
+	like(query($node, $warning), qr/^topic "$name.public.$kin" .*\|Copies of the table keep an omitted or renamed column/,
 		'a later mask warns of the present topic, and of copies');
 	settle($node, $name);
 	like(warnings_of($node, "CALL kafka.rebuild('$name', '$kin')"), qr/former topic "$left"/,
