@@ -8,6 +8,7 @@
 
 #include "nodes/execnodes.h"
 #include "utils/builtins.h"
+#include "utils/tuplestore.h"
 
 #include "check/check_report.h"
 
