@@ -32,7 +32,7 @@ ENV PG_CONFIG=/usr/lib/postgresql/$PG_MAJOR/bin/pg_config
 # The manual and the SQL come later, so that a change of them compiles nothing.
 COPY Makefile transactional_kafka.control ./
 COPY src src
-RUN make -s -j"$(nproc)"
+RUN make -s -j"$(nproc)" all-lib
 COPY . .
 RUN make -s install DESTDIR=/installed && \
     install -D -m 644 -t /installed/usr/local/lib/kafka-relay doc/metrics_queries.yaml && \
