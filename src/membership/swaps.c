@@ -278,7 +278,8 @@ has_sent_keys(const TkDefinition *d, const TkTouched *table)
  * Stores the table's old name.  Returns whether its topic may have keys of it; even an empty table may have stale ones.
  *
  * The next migration gives the name of an archive to its own old table, which would be sent whole as a successor.  So if
- * the archive's topic is unused, that name is stored only for a filter.  Hidden columns stay hidden by their names.
+ * the archive's topic is unused, that name is stored only for a filter or the option topic.  Hidden columns stay hidden
+ * by their names.
  */
 static bool
 vacate(const TkDefinition *d, const TkTouched *table, bool sent, bool is_unused)
@@ -292,7 +293,7 @@ vacate(const TkDefinition *d, const TkTouched *table, bool sent, bool is_unused)
 	vacated.types = table->dropped ? table->types : tk_column_types(table->relid, vacated.columns);
 	vacated.had_rows = sent && has_sent_keys(d, table);
 	vacated.kept_hidden = tk_load_kept_names(d, table->relid);
-	if (!is_unused || (entry != NULL && tk_has_option(entry->options, "where")))
+	if (!is_unused || (entry != NULL && (tk_has_option(entry->options, "where") || entry->settings.topic != NULL)))
 		tk_vacate_name(d, table->schema, table->name, &vacated);
 	return vacated.had_rows;
 }
