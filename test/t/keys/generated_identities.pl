@@ -19,7 +19,7 @@ sub create_table
 DROP PUBLICATION IF EXISTS other;
 DROP TABLE IF EXISTS t;
 CREATE TABLE t (id int PRIMARY KEY, name text NOT NULL CONSTRAINT wide UNIQUE, n int);
-SELECT kafka.alter_pipeline('computing', '{"generated_columns": null, "skip_unchanged": null}');
+SELECT kafka.alter_pipeline('computing', '{"generated_columns": false, "skip_unchanged": null}');
 SELECT kafka.add_table('computing', 't');
 INSERT INTO t VALUES (1, 'a', 0);
 SQL
@@ -40,6 +40,13 @@ sub sends_update
 create_server($node);
 query($node, 'CREATE TABLE idle (id int PRIMARY KEY)');
 create_pipeline($node, 'computing', tables => ['idle'], options => { topic_partitions => 1 });
+
+create_table();
+query($node, <<'SQL');
+SELECT kafka.alter_pipeline('computing', '{"generated_columns": null}');
+ALTER TABLE t REPLICA IDENTITY FULL, ADD g int GENERATED ALWAYS AS (id) STORED
+SQL
+sends_update('by default a stored column is published, and so FULL needs no step');
 
 foreach my $case (
 	[ STORED  => 'SELECT', qr/IDENTITY DEFAULT/ ],

@@ -50,9 +50,12 @@ query($node, <<'SQL');
 CREATE TABLE lines (nr int GENERATED ALWAYS AS (length(line)) STORED PRIMARY KEY, line text);
 CREATE PUBLICATION shop FOR TABLE orders, log, lines;
 SQL
-is(query($node, q(SELECT DISTINCT item, state FROM kafka.check('kafka', 'check', publication => 'shop') WHERE item ~ '^(pub|table|topic check)' ORDER BY item)), <<'ROWS' =~ s/\n\z//r,
+
+# From PostgreSQL 18 on, a generated key that the publication lacks makes UPDATEs fail.
+my $generated_key = $node->pg_version < 18 ? 'ok' : 'warning';
+is(query($node, q(SELECT DISTINCT item, state FROM kafka.check('kafka', 'check', publication => 'shop') WHERE item ~ '^(pub|table|topic check)' ORDER BY item)), <<"ROWS" =~ s/\n\z//r,
 publication shop|ok
-table public.lines|ok
+table public.lines|$generated_key
 table public.log|warning
 table public.orders|ok
 topic check.public.lines|ok

@@ -153,9 +153,11 @@ topic idle_progress|ok|it exists
 ROWS
 	is($rows->(q(item = 'table public.parted'), q(, '{parted}')), 'table public.parted|ok|it can be published',
 		'a table that is to be added');
-	like($rows->(q(item = 'table public.whole'), q(, '{whole}')),
+	is($rows->(q(item = 'table public.whole'), q(, '{whole}')), 'table public.whole|ok|it can be published',
+		'... with FULL and a generated column');
+	like($rows->(q(item = 'table public.whole'), q(, '{whole}', options => '{"generated_columns": false}')),
 		$node->pg_version < 18 ? qr/\|ok\|it can be published\z/ : qr/\|warning\|.* refuses its UPDATEs/,
-		'... with FULL and a generated column, which PostgreSQL 18 does not allow');
+		'... which PostgreSQL 18 does not allow unless the column is published');
 	is($rows->(q(item ~ '^option'), q(, options => '{"tombstones": true}')), '',
 		'other options replace the stored ones');
 	like($rows->(q(item ~ '^(option|table)'), '', 'stranger'),
