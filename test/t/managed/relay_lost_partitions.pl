@@ -8,6 +8,8 @@ use Test::More;
 use TransactionalKafka;
 
 my $source = new_source('source');
+plan skip_all => '"where" needs PostgreSQL 15' if $source->pg_version < 15;
+
 my $relay  = new_relay('relay');
 my @roots  = qw(brief dropped dropped_busy filtered outbox passed stored unreported widened);
 my %masked = (mask => { payload => 'omit' });

@@ -146,10 +146,13 @@ foreach my $case (
 	query($relay, "SELECT kafka.alter_pipeline('whole_relayed', '$case->[0]')");
 	lacks_generated('sums', $case->[1], "the warning follows the options $case->[0]");
 }
-query($relay, q(SELECT kafka.set_table('whole_relayed', 'app.sums', '{"columns": ["id", "a"]}')));
-lacks_generated('sums', '', 'a list of columns ends the warning');
-query($relay, q(SELECT kafka.set_table('whole_relayed', 'app.sums', '{"columns": null}')));
-lacks_generated('sums', '"d"', 'the warning returns without that list');
+if ($relay->pg_version >= 15)
+{
+	query($relay, q(SELECT kafka.set_table('whole_relayed', 'app.sums', '{"columns": ["id", "a"]}')));
+	lacks_generated('sums', '', 'a list of columns ends the warning');
+	query($relay, q(SELECT kafka.set_table('whole_relayed', 'app.sums', '{"columns": null}')));
+	lacks_generated('sums', '"d"', 'the warning returns without that list');
+}
 query($relay, q(SELECT kafka.dismiss_warnings('whole_relayed', 'app.sums')));
 query($source, 'ALTER TABLE app.sums ADD note text');
 lacks_generated('sums', '', 'a dismissed warning stays away');
