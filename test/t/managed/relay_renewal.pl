@@ -82,7 +82,9 @@ change_rows();
 wait_until { table_rows($relay, 'stored') eq table_rows($source, 'stored') } 'the stored rows';
 my $changed_at = query($source, 'SELECT clock_timestamp()');
 wait_until { query($relay, "SELECT (heartbeat ->> 'at')::timestamptz > '$changed_at' FROM kafka.relay") eq 't' } 'all rows';
-write_segments($relay, 7, sub { wait_until { metric($relay, 'rn', 'retained_wal_bytes < 70 * 2 ^ 20') eq 't' } 'room' });
+
+# Below four segments the slot survives one more, wherever in its own segment it stands.
+write_segments($relay, 7, sub { wait_until { metric($relay, 'rn', 'retained_wal_bytes < 64 * 2 ^ 20') eq 't' } 'room' });
 is(query($relay, "SELECT count(*) FROM kafka.warnings WHERE kind = 'versions_lost'"), 2,
 	"a relay's pipeline passes over the changes of both tables");
 query($relay, q(CALL kafka.resume('rn')));

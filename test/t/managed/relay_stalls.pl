@@ -149,6 +149,8 @@ $relay->start;
 ok((wait_until { query($source, "$reader AND pid = $orphan") eq '' } 'its end'), 'a start ends an earlier reader');
 $open->('COMMIT');
 
+# A start restores missing functions before it copies tables.
+has_copies($relay, $source, '... and copies the table', 'heap');
 query($source, 'DROP FUNCTION kafka_relay_rs.beat');
 pay();
 run_hint($relay, relay_becomes($relay, qr/^failed\|.*beat.* does not exist/, 'a missing function shows'));

@@ -63,6 +63,10 @@ SKIP:
 
 query($source, q(CREATE TYPE address AS (street text, zip int); CREATE TYPE mood AS ENUM ('sad', 'glad');
 	CREATE TABLE homes (id int PRIMARY KEY, places address[]); CREATE TABLE moods (id int PRIMARY KEY, m mood)));
+
+# A snapshot that is still pending would send the corrected rows without a warning.
+catch_up($relay);
+query($relay, q(SELECT kafka.wait_for_snapshots('up')));
 migrate_unreported($source, <<'SQL');
 ALTER TYPE address DROP ATTRIBUTE zip, ADD ATTRIBUTE floor int;
 INSERT INTO homes VALUES (1, '{"(s,7)"}');
