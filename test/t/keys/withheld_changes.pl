@@ -58,10 +58,16 @@ SQL
 	like(repair($node, 'withheld', 't', delete_stale => 1), qr/^equal: 2 matching/, 'repair() mends the topic');
 	is(kinds_of($node, 'withheld', 't'), '', '... and settles the warnings');
 
-	query($node, 'CREATE TABLE u (id int PRIMARY KEY); INSERT INTO u VALUES (1); CREATE UNIQUE INDEX u_id ON u (id)');
-	query($node, 'BEGIN; ALTER TABLE u DROP CONSTRAINT u_pkey; ALTER TABLE u ADD PRIMARY KEY USING INDEX u_id; COMMIT');
-	query($node, 'UPDATE u SET id = 1');
-	gets('u', 'c1 u1', 'a primary key that takes an existing index brings the updates back');
+	query($node, 'CREATE TABLE indexed (id int PRIMARY KEY); INSERT INTO indexed VALUES (1)');
+	query($node, <<'SQL');
+CREATE UNIQUE INDEX spare ON indexed (id);
+BEGIN;
+ALTER TABLE indexed DROP CONSTRAINT indexed_pkey;
+ALTER TABLE indexed ADD PRIMARY KEY USING INDEX spare;
+COMMIT;
+UPDATE indexed SET id = 1
+SQL
+	gets('indexed', 'c1 u1', 'a key that takes an existing index brings the updates back');
 };
 
 subtest 'other ways to lose the identity' => sub {
@@ -90,7 +96,7 @@ INSERT INTO p VALUES (1), (2), (3);
 UPDATE p SET n = 1;
 SQL
 	gets('p', 'c1 c2 c3 u1 u3', 'one partition without a key does not cost the others their updates');
-	is(tables_of($node, 'withheld'), 'i named p t', 'they have no topics of their own');
+	is(tables_of($node, 'withheld'), 'i indexed named p t', 'they have no topics of their own');
 	is(warnings_of($node, 'DROP TABLE p_4'), '', 'an empty one is dropped without a warning');
 
 	query($node, 'CREATE SCHEMA aside; ALTER TABLE p_3 SET SCHEMA aside');
