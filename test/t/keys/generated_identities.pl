@@ -17,6 +17,7 @@ sub create_table
 {
 	return query($node, <<'SQL');
 DROP PUBLICATION IF EXISTS other;
+SELECT kafka.remove_table('computing', oid) FROM pg_class WHERE relname = 't';
 DROP TABLE IF EXISTS t;
 CREATE TABLE t (id int PRIMARY KEY, name text NOT NULL CONSTRAINT wide UNIQUE, n int);
 SELECT kafka.alter_pipeline('computing', '{"generated_columns": false, "skip_unchanged": null}');
