@@ -133,10 +133,10 @@ DROP PUBLICATION ruled;
 DROP TABLE pay_2, pay_5, pay_6;
 
 -- The rows of CREATE TABLE AS go by the rule too. A waiting table can get options of its own.
--- The hint of this warning depends on the version of PostgreSQL.
-\set VERBOSITY terse
+-- From PostgreSQL 19 on, such a publication gives a warning, because it has the extension's tables.
+SET client_min_messages = error;
 CREATE PUBLICATION ruled FOR ALL TABLES WITH (publish = 'insert');
-\set VERBOSITY default
+SET client_min_messages = warning;
 SET transactional_kafka.check_patterns = off;
 CALL kafka.create_pipeline('regress_ta', 'kafka', publication => 'ruled',
 	options => replace(:'options', '_tp', '_ta')::jsonb);
