@@ -40,8 +40,8 @@ must '"up" starts the relay' attach doc/container.md 'docker compose -f examples
 export COMPOSE_FILE=examples/compose_relay.yaml
 must 'the relay publishes only on loopback too' is '127.0.0.1 9092 127.0.0.1 5432' list_published
 must '"up" prints the first record of the relay' has_printed 1
-must 'the first start has made both calls' is 'shop|shop|all' sql_in relay -c \
-  "SELECT relay, pipeline, options ->> 'auto_repair' FROM kafka.relays, kafka.pipelines"
+must 'the first start has made both calls' is 'shop|shop' sql_in relay -c \
+  "SELECT relay, pipeline FROM kafka.relays, kafka.pipelines"
 must "the image's health check passes" await is healthy ask_engine
 must 'the relay serves its metrics' await has_metrics
 must 'a migration at the source' sql_in source -c 'ALTER TABLE orders ADD note text' \

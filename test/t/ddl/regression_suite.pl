@@ -27,7 +27,9 @@ query($node, "ALTER DATABASE regression SET $_") foreach "lc_messages = 'C'", "l
   "bytea_output = 'hex'", "timezone_abbreviations = 'Default'";
 
 # The primary key of the table gtest22b has a generated column. A pipeline stops at a key that it doesn't send.
-create_twin($node, 'noted', publish_all_tables($node, 'regression', generated_columns => JSON::PP::true));
+# Each pipeline would repair a replaced table at a moment of its own, so their records would differ.
+create_twin($node, 'noted',
+	publish_all_tables($node, 'regression', generated_columns => JSON::PP::true, auto_repair => 'off'));
 
 mkdir $output or die "$output: $!";
 

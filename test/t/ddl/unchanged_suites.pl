@@ -15,15 +15,21 @@ my $control = new_suite_node('control', "shared_preload_libraries = ''");
 
 # The lines that may differ, with the reason
 my $layout = qr/^. (?:[-+]+|\(\d+ rows?\))$/;
+my $listed = qr/$layout|^>.*(?:kafka|tk_1_)|^> +$/;
 my %known = (
 	# These list catalogs, which have our objects too.
-	(map { $_ => qr/$layout|^>.*(?:kafka|tk_1_)|^> +$/ } qw(event_trigger foreign_data opr_sanity publication)),
+	(map { $_ => $listed } qw(event_trigger foreign_data opr_sanity)),
 
-	# Three of our columns have another storage than their type.
-	type_sanity => qr/$layout|^> +\d+ \| (?:options|hashes|keys) /,
+	# A table without a replica identity gets its unique index as one, so an UPDATE of testpub_addpk succeeds.
+	publication => qr/$listed|^< ERROR:  cannot update table "testpub_addpk"|^< HINT:  To enable updating the table/,
+	indexing => qr/^.  parted_replica_idx_11 \| t +\| [ft] +\| parted_replica_tab_11 /,
+
+	# Four of our columns have another storage than their type.
+	type_sanity => qr/$layout|^> +\d+ \| (?:options|hashes|keys|mask) /,
 
 	# It lists its locks. We read our own tables, and the key of the altered one.
-	alter_table => qr/$layout|^>  (?:pipeline|warning|replica_identity|relay_table|alterlock_pkey)\w* +\| AccessShareLock$/,
+	alter_table =>
+	  qr/$layout|^>  (?:pipeline|warning|replica_identity|relay_table|copy_request|alterlock_pkey)\w* +\| AccessShareLock$/,
 
 	# Like any other session, a worker in a transaction can keep VACUUM from marking pages as visible to all.
 	create_index => qr/$layout|Scan .*on tenk1|^. +(?:Sort|Filter:|Index Cond:|Recheck Cond:)/);
