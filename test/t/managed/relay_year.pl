@@ -204,7 +204,13 @@ sub new_partition
 	return;
 }
 
-sub nullable_column { $serial++; migrate(map { "ALTER TABLE $_ ADD note_$serial text" } @TABLES, 'outbox'); return; }
+# A row that was read before the ALTER lacks the column, and is read again.
+sub nullable_column
+{
+	$serial++;
+	migrate(map { "ALTER TABLE $_ ADD note_$serial text" } @TABLES, 'outbox');
+	return @interrupted;
+}
 
 sub add_column
 {
@@ -249,7 +255,7 @@ sub detach_partition
 sub lost_volume
 {
 	my $holder = open_session($shop->source);
-	my $id     = -5 * ++$serial;
+	my $id     = -1_000_000 - 5 * ++$serial;
 
 	at_source("INSERT INTO documents (id, amount, body) VALUES ($id, 0, audit.body($id))");
 	$holder->('BEGIN', "UPDATE documents SET amount = 1 WHERE id = $id", 'COMMIT AND CHAIN', 'LOCK documents');
