@@ -83,8 +83,8 @@ wait_until { table_rows($relay, 'stored') eq table_rows($source, 'stored') } 'th
 my $changed_at = query($source, 'SELECT clock_timestamp()');
 wait_until { query($relay, "SELECT (heartbeat ->> 'at')::timestamptz > '$changed_at' FROM kafka.relay") eq 't' } 'all rows';
 
-# Below four segments the slot survives one more, wherever in its own segment it stands.
-write_segments($relay, 7, sub { wait_until { metric($relay, 'rn', 'retained_wal_bytes < 64 * 2 ^ 20') eq 't' } 'room' });
+my $has_room = 'SELECT bool_and(safe_wal_size > 16 * 2 ^ 20) FROM pg_replication_slots';
+write_segments($relay, 7, sub { wait_until { query($relay, $has_room) eq 't' } 'room for one more segment' });
 is(query($relay, "SELECT count(*) FROM kafka.warnings WHERE kind = 'versions_lost'"), 2,
 	"a relay's pipeline passes over the changes of both tables");
 query($relay, q(CALL kafka.resume('rn')));

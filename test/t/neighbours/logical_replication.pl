@@ -185,7 +185,7 @@ foreach my $extension ('without', 'with')
 	query($subscriber, 'TRUNCATE t, large');
 	create_server($subscriber) if $extension eq 'with';
 	query($subscriber, 'CREATE SUBSCRIPTION mirror CONNECTION ' . quote($node->connstr('postgres')) . ' PUBLICATION everything');
-	wait_until { query($subscriber, $subscribed) !~ / [^r]\b/ } 'all tables to be ready';
+	wait_until { query($subscriber, $subscribed) !~ / [^r](,|\z)/ } 'all tables to be ready';
 	is(query($subscriber, $subscribed), 'large r, t r', "a new subscriber $extension the extension copies only these");
 	subscriber_goes_on("$extension the extension");
 }
