@@ -20,7 +20,7 @@ my $refusal = try_sql($relay, "CALL kafka.create_relay('rc', " . quote("$address
 
 # From PostgreSQL 19 on, the wal_level replica suffices.
 like($refusal, $_, "the check says: $_")
-  foreach $source->pg_version < 19 ? qr/wal_level is not logical/ : (), qr/GRANT CREATE ON DATABASE postgres TO plain/,
+  foreach $source->pg_version <= 18 ? qr/wal_level is not logical/ : (), qr/GRANT CREATE ON DATABASE postgres TO plain/,
 	qr/ALTER ROLE plain REPLICATION/,
   qr/commits could wait for the relay/, qr/can't create an event trigger.*prepare_source_sql/s;
 $source->append_conf('postgresql.conf', "wal_level = logical\nsynchronous_standby_names = ''");
