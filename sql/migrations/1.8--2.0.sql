@@ -134,10 +134,12 @@ SELECT kafka.secure_schema();
 GRANT SELECT ON kafka.hidden_name TO PUBLIC;
 
 ALTER TABLE kafka.relay_table ADD waits_for text;
+ALTER TABLE kafka.vacated_name ADD needs_include boolean NOT NULL DEFAULT false;
 
 -- A dump has the names whose tables hid anything.  It gets them without the OIDs, which mean nothing after a restore.
 SELECT pg_catalog.pg_extension_config_dump('kafka.vacated_name', $$WHERE false UNION ALL
-SELECT pipeline_id, schema, name, 0::pg_catalog.oid, options, columns, '{}', had_rows, since, NULL, kept_hidden
+SELECT pipeline_id, schema, name, 0::pg_catalog.oid, options, columns, '{}', had_rows, since, NULL, kept_hidden,
+	needs_include
 FROM kafka.vacated_name WHERE options ?| '{mask,columns,where}'
 AND pipeline_id IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping)$$);
 ALTER TABLE kafka.vacated_name DISABLE ROW LEVEL SECURITY;

@@ -686,6 +686,8 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 		tk_check_prefix(after, name, d->pipeline_id);
 
 	tk_begin_privileged(&saved);
+	if (d->publication == NULL && tk_has_option(change, "include"))
+		tk_give_up_unmatched_names(d, tk_with_options(d, merged));
 	tk_provide_identities(tk_with_options(d, merged), false);
 	described = tk_describe_pipeline(d);
 	values[0] = Int32GetDatum(d->pipeline_id);

@@ -248,9 +248,10 @@ find_waiting_entry(const TkDefinition *d, Oid relid)
 	const TkVacated *vacated = NULL;
 	Jsonb	   *own;
 
-	if (d->publication == NULL && tk_options_of(d)->follow_name &&
-		get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT && !tk_table_matches(d->patterns.exclude, relid))
+	if (d->publication == NULL && tk_options_of(d)->follow_name && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT)
 		vacated = tk_find_vacated(d, relid);
+	if (vacated != NULL && tk_shuts_out_successor(d, relid, vacated))
+		vacated = NULL;
 	if (vacated == NULL && !tk_is_wanted_by_patterns(d, relid))
 		return NULL;
 	own = vacated != NULL ? vacated->options : tk_pick_option(tk_find_selection(d, relid), "columns", "columns");

@@ -623,7 +623,7 @@ follow_arrival(const TkDefinition *d, const TkTouched *table, bool arrived)
 		(vacated != NULL || strcmp(table->name, get_rel_name(relid)) != 0))
 		tk_withdraw_warnings(d, relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
 	if (vacated != NULL && (d->publication != NULL ? !tk_selects_table(&d->patterns, relid) :
-							tk_table_matches(d->patterns.exclude, relid)))
+							tk_shuts_out_successor(d, relid, vacated)))
 		return;
 	if (vacated != NULL && !tk_hides_anything(vacated) && is_sent_with_root(d, relid))
 		return;
@@ -672,7 +672,7 @@ tk_follow_waiting_tables(const TkDefinition *d)
 		Oid			relid = lfirst_oid(lc);
 		const TkVacated *vacated = tk_find_vacated(d, relid);
 
-		if (vacated != NULL && !is_sent(d, relid) && !tk_table_matches(d->patterns.exclude, relid))
+		if (vacated != NULL && !is_sent(d, relid) && !tk_shuts_out_successor(d, relid, vacated))
 			take_over(d, relid, vacated, false);
 	}
 }
@@ -708,7 +708,7 @@ list_tables_of_join(const TkDefinition *d, const TkTouched *table)
 	bool		joins;
 
 	if (vacated != NULL && tk_options_of(d)->follow_name)
-		joins = !tk_table_matches(d->patterns.exclude, table->relid) && !is_sent_with_root(d, table->relid);
+		joins = !tk_shuts_out_successor(d, table->relid, vacated) && !is_sent_with_root(d, table->relid);
 	else
 		joins = (vacated != NULL ? !tk_hides_anything(vacated) : !table->created) &&
 			tk_is_wanted_by_patterns(d, table->relid) && !is_sent(d, table->relid);

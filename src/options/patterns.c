@@ -220,8 +220,8 @@ tk_check_patterns(const List *patterns, const char *option, const char *what)
 	error_context_stack = callback.previous;
 }
 
-static bool
-name_matches(text *expression, const char *schema, const char *table)
+bool
+tk_name_matches(text *expression, const char *schema, const char *table)
 {
 	char		name[2 * NAMEDATALEN];
 
@@ -237,7 +237,7 @@ tk_table_matches(text *expression, Oid relid)
 	char	   *table = expression != NULL ? get_rel_name(relid) : NULL;
 	char	   *schema = table != NULL ? get_namespace_name(get_rel_namespace(relid)) : NULL;
 
-	return schema != NULL && name_matches(expression, schema, table);
+	return schema != NULL && tk_name_matches(expression, schema, table);
 }
 
 /* pg_repack copies the rows and changes of a table into two others, which it names after the OID of that one. */
@@ -254,8 +254,8 @@ is_work_table(const char *schema, const char *table)
 bool
 tk_selects_name(const TkPatterns *patterns, const char *schema, const char *table)
 {
-	return (patterns->include == NULL || name_matches(patterns->include, schema, table)) &&
-		!name_matches(patterns->exclude, schema, table) && !is_work_table(schema, table);
+	return (patterns->include == NULL || tk_name_matches(patterns->include, schema, table)) &&
+		!tk_name_matches(patterns->exclude, schema, table) && !is_work_table(schema, table);
 }
 
 bool

@@ -54,6 +54,7 @@ tk_has_patterns(const TkPatterns *patterns)
 }
 
 /* Does the expression match?  NULL matches nothing. */
+extern bool tk_name_matches(text *expression, const char *schema, const char *table);
 extern bool tk_table_matches(text *expression, Oid relid);
 
 /* Does the table pass both options?  Without "include" all tables pass that one.  Those of pg_repack never pass. */

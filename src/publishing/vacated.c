@@ -97,6 +97,7 @@ tk_store_vacated(int32 pipeline_id, const char *schema, const char *name, const 
 						   TK_CELL("types", PointerGetDatum(strlist_to_textarray(vacated->types))),
 						   TK_CELL("numbers", PointerGetDatum(strlist_to_textarray(vacated->numbers))),
 						   TK_CELL("had_rows", BoolGetDatum(vacated->had_rows)),
+						   TK_CELL("needs_include", BoolGetDatum(vacated->needs_include)),
 						   TK_CELL("since", TimestampTzGetDatum(GetCurrentTimestamp()))));
 }
 
@@ -138,6 +139,7 @@ tk_read_vacated(const TkDefinition *d, Oid relid)
 	vacated->options = DatumGetJsonbP(tk_get_value(row, "options"));
 	vacated->columns = read_text_array(tk_get_value(row, "columns"));
 	vacated->had_rows = DatumGetBool(tk_get_value(row, "had_rows"));
+	vacated->needs_include = DatumGetBool(tk_get_value(row, "needs_include"));
 	vacated->types = read_text_array(tk_get_value(row, "types"));
 	vacated->numbers = read_text_array(tk_get_value(row, "numbers"));
 	vacated->kept_hidden = tk_is_null(row, "kept_hidden") ? NULL : DatumGetJsonbP(tk_get_value(row, "kept_hidden"));
@@ -156,6 +158,28 @@ tk_tables_with_vacated_names(const TkDefinition *d)
 
 	(void) tk_execute(&find, &value, NULL, false);
 	return tk_result_oids();
+}
+
+void
+tk_give_up_unmatched_names(const TkDefinition *before, const TkDefinition *d)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_find_rows("vacated_name", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))))
+	{
+		const char *schema = tk_get_text(lfirst(lc), "schema");
+		const char *name = tk_get_text(lfirst(lc), "name");
+
+		if (tk_name_matches(before->patterns.include, schema, name) && !tk_name_matches(d->patterns.include, schema, name))
+			(void) tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("needs_include", BoolGetDatum(true))));
+	}
+}
+
+bool
+tk_shuts_out_successor(const TkDefinition *d, Oid relid, const TkVacated *vacated)
+{
+	return tk_table_matches(d->patterns.exclude, relid) ||
+		(vacated->needs_include && !tk_table_matches(d->patterns.include, relid));
 }
 
 /*

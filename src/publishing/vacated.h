@@ -21,6 +21,7 @@ typedef struct TkVacated
 	List	   *numbers;		/* of char *: their attnums; NIL if the table was dropped, or the row has none */
 	Jsonb	   *kept_hidden;	/* from tk_load_kept_names(); NULL if the row has none */
 	bool		had_rows;
+	bool		needs_include;	/* see tk_give_up_unmatched_names() */
 } TkVacated;
 
 /* Stores that the table has given up this name.  It fills in options and numbers. */
@@ -34,6 +35,15 @@ extern TkVacated *tk_read_vacated(const TkDefinition *d, Oid relid);
 
 /* Returns the set of tables that now have a vacated name. */
 extern List *tk_tables_with_vacated_names(const TkDefinition *d);
+
+/*
+ * A table leaves when the option include stops matching it, and so does a vacated name: a successor then joins only if
+ * include matches it again.  The name keeps the options that hide data until then.
+ */
+extern void tk_give_up_unmatched_names(const TkDefinition *before, const TkDefinition *d);
+
+/* Do the patterns keep this table from joining by the vacated name that it has? */
+extern bool tk_shuts_out_successor(const TkDefinition *d, Oid relid, const TkVacated *vacated);
 
 /* Deletes the name that the table has now.  Only tk_occupy_name() calls this, after the table has inherited. */
 extern void tk_forget_vacated(const TkDefinition *d, Oid relid);

@@ -13,7 +13,8 @@ CREATE TABLE kafka.vacated_name (
 	had_rows boolean NOT NULL,
 	since timestamptz NOT NULL DEFAULT pg_catalog.clock_timestamp(),
 	numbers text[],					-- the attnum of each column
-	kept_hidden jsonb				-- as in kafka.pipeline_table
+	kept_hidden jsonb,				-- as in kafka.pipeline_table
+	needs_include boolean NOT NULL DEFAULT false	-- a change of the option include has given the name up
 );
 CREATE INDEX ON kafka.vacated_name (pipeline_id, schema, name);
 CREATE INDEX ON kafka.vacated_name (pipeline_id, "table");
@@ -21,7 +22,8 @@ ALTER TABLE kafka.vacated_name REPLICA IDENTITY FULL;
 
 -- A dump has the names whose tables hid anything.  It gets them without the OIDs, which mean nothing after a restore.
 SELECT pg_catalog.pg_extension_config_dump('kafka.vacated_name', $$WHERE false UNION ALL
-SELECT pipeline_id, schema, name, 0::pg_catalog.oid, options, columns, '{}', had_rows, since, NULL, kept_hidden
+SELECT pipeline_id, schema, name, 0::pg_catalog.oid, options, columns, '{}', had_rows, since, NULL, kept_hidden,
+	needs_include
 FROM kafka.vacated_name WHERE options ?| '{mask,columns,where}'
 AND pipeline_id IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping)$$);
 

@@ -164,6 +164,36 @@ SQL
 query($node, q(CALL kafka.drop_pipeline('swap_own', force => true)));
 
 #
+# A name that "include" has given up
+#
+sub set_include
+{
+	query($node, qq(SELECT kafka.alter_pipeline('swap_given_up', '{"include": $_[0]}')));
+	return;
+}
+
+query($node, 'CREATE SCHEMA crm');
+create_tables('postgres', qw(crm.early crm.held crm.late crm.stays crm.wanted by_hand));
+create_pipeline($node, 'swap_given_up', tables => ['by_hand'],
+	options => { include => 'crm[.].*', tables => { 'crm.late' => { mask => $hidden, topic => 'swap_given_up.late' } } });
+query($node, 'DROP TABLE crm.early, crm.held, crm.wanted, by_hand; ALTER TABLE crm.late SET SCHEMA public');
+query($node, q(SELECT kafka.alter_pipeline('swap_given_up', '{"exclude": "crm[.]held"}')));
+create_tables('postgres', 'crm.held');
+set_include('"crm[.](stays|wanted)", "exclude": null');
+create_tables('postgres', qw(crm.early crm.late crm.wanted by_hand));
+is(tables_of($node, 'swap_given_up'), 'by_hand crm.stays crm.wanted', 'a name that has stopped matching has no successor');
+set_include('"crm[.](stays|late)"');
+is(tables_of($node, 'swap_given_up'), 'by_hand crm.late crm.stays', '... until it matches again');
+has_no_secret('... then', consume_until('swap_given_up.late', 1));
+is(query($node, q(SELECT topic FROM kafka.pipeline_tables WHERE "table" = 'crm.late'::regclass)),
+	'swap_given_up.late', '... and the table has the options of the old one');
+query($node, 'DROP TABLE crm.stays');
+set_include('null');
+create_tables('postgres', 'crm.stays');
+is(tables_of($node, 'swap_given_up'), 'by_hand', 'a reset of the option gives up all its names');
+query($node, q(CALL kafka.drop_pipeline('swap_given_up', force => true)));
+
+#
 # Only a table that the pipeline's owner may publish
 #
 query($node, <<"SQL");
