@@ -155,10 +155,16 @@ make_topic_text(const TkDefinition *d, Oid table)
 	return CStringGetTextDatum(tk_topic_of_table(d, table, tk_load_table_entry(d, table)));
 }
 
+/* A worker warns without a lock on the table.  If that has just been dropped, the hint has no name to act on. */
 void
 tk_report_warning(const TkDefinition *d, const TkWarning *warning)
 {
-	tk_queue_warning_message(d, warning->kind, warning->table, warning->reason, tk_make_warning_hint(d, warning),
+	const char *hint = tk_make_warning_hint(d, warning);
+
+	if (warning->kind != TK_WARNING_TABLE_GONE && OidIsValid(warning->table) &&
+		!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(warning->table)))
+		return;
+	tk_queue_warning_message(d, warning->kind, warning->table, warning->reason, hint,
 							 tk_lacks_events(d, warning->kind, warning->table), warning->hint != NULL);
 }
 
