@@ -15,7 +15,7 @@ from .inputs import read_settings
 from .login import read_login
 from .options import Options, omit, show
 from .permission import Permission, Refusal, list_texts
-from .pipeline import OWN_NAMES, PipelineStep, read_state
+from .pipeline import OWN_NAMES, PipelineStep
 from .problems import NoServer, Problem, Problems, log, make_printable, raise_all
 from .progress import show_progress
 from .remarks import shorten, warn_of_differing_topics, warn_of_left_out, warn_of_unreadable
@@ -154,12 +154,19 @@ class Plan:
         yield from compare_tables(before, after)
         yield from self.describe_snapshots(pipeline, before, after)
 
+    def describe_warnings(self, before: State, after: State, repaired: list[str]) -> Iterator[str]:
+        yield from (f"! warning {kind}: {reason}" for kind, reason in after.list_new_warnings(before))
+        yield from (f"! auto_repair may send the rows of table {name} again" for name in repaired
+                    if name in after.tables and name not in self.trial.leaving)
+
     def describe_unnamed(self, name: str) -> Iterator[str]:
         yield "= the file lacks it, and it stays"
         if name in self.trial.cluster.moving:
             yield MOVES
-        if after := self.trial.after_of_unnamed.get(name):
-            yield from self.describe_tables(name, read_state(self.trial.session, name), after)
+        if name in self.trial.effects_on_unnamed:
+            before, (after, repaired) = self.trial.before_of_unnamed[name], self.trial.effects_on_unnamed[name]
+            yield from self.describe_tables(name, before, after)
+            yield from self.describe_warnings(before, after, repaired)
 
     def describe_pipeline(self, outcome: Outcome) -> Iterator[str]:
         step, before, after = outcome.step, outcome.before, outcome.after
@@ -181,9 +188,7 @@ class Plan:
             yield from self.describe_tables(step.name, before, after)
             gone = {table.topic for name, table in after.tables.items() if name in self.trial.leaving}
             if step.exists:
-                yield from (f"! warning {kind}: {reason}" for kind, reason in after.list_new_warnings(before))
-            yield from (f"! auto_repair may send the rows of table {name} again" for name in outcome.repaired
-                        if name in after.tables and name not in self.trial.leaving)
+                yield from self.describe_warnings(before, after, outcome.repaired)
         yield from (f"+ topic {topic}" for topic in list_topics(outcome, "new_topic") if topic not in gone)
         origin = "SQL or by a former rule" if "table_rules" in before.options else "SQL"
         yield from (f"= set by {origin}, and stays: {line}" for line in outcome.set_by_sql)

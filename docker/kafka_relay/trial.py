@@ -85,13 +85,6 @@ def read_keys(session: Session, name: str, state: State) -> None:
                                             "JOIN kafka.pipeline USING (pipeline_id) WHERE name = %s", name))
 
 
-def list_repaired(step: PipelineStep, before: State, after: State, changes_store: bool) -> list[str]:
-    """A table that becomes stored can get the repair that it has been waiting for."""
-    old, new = (defaults.complete_stored(state.options)["auto_repair"] for state in (before, after))
-    known = list(before.warnings) if old in (new, "all") and not changes_store else []
-    return [] if new == "off" else step.session.fetch_list(LIST_REPAIRABLE, step.name, known)
-
-
 def alter_pipeline(outcome: Outcome, awaits_tables: bool) -> list[Objection]:
     """Changes an existing pipeline in the caller's transaction, and returns what speaks against that.
 
@@ -174,7 +167,6 @@ class Trial:
         self.lost: LostRelay | None = None  # until its slot is adopted
         self.dropped: list[str] = []  # the file's pipelines that the lost relay has dropped
         self.is_removed = False  # by the container that this one replaces
-        self.after_of_unnamed: dict[str, State] = {}  # the source's changes reach these pipelines too
         self.warnings: list[Problem] = []  # for a plan; "apply" gets them from the extension
         self.outcomes = [Outcome(step := PipelineStep(session, settings, wanted), read_state(session, step.name))
                          for wanted in settings.pipelines]
@@ -183,6 +175,10 @@ class Trial:
             "SELECT name FROM kafka.pipeline WHERE name <> ALL (%s) UNION "
             "SELECT name FROM kafka.relay_heir h WHERE name <> ALL (%s) AND kafka.relay_awaits(h) ORDER BY 1",
             named, named)
+
+        # The changes of the source and of Kafka's settings reach these pipelines too.
+        self.before_of_unnamed = {name: read_state(session, name) for name in self.unnamed}
+        self.effects_on_unnamed: dict[str, tuple[State, list[str]]] = {}  # the new state, and the repaired tables
 
     @contextmanager
     def note_problem(self, place: str | None = None) -> Iterator[None]:
@@ -255,8 +251,7 @@ class Trial:
                 after = outcome.after or outcome.before
                 outcome.set_by_sql = outcome.step.list_set_by_sql(after)
                 outcome.old_defaults = outcome.step.read_old_defaults()
-                outcome.repaired = list_repaired(outcome.step, outcome.before, after,
-                                                 "store" in self.relay.find_changes())
+                outcome.repaired = self.list_repaired(outcome.step.name, outcome.before, after)
                 if outcome.step.name in self.cluster.moving:
                     outcome.rows = outcome.step.run_check({})
                     self.problems += outcome.step.find_lacks(
@@ -268,6 +263,12 @@ class Trial:
                                     if row.item in ("erasure", "existing topics")]
         self.compare_pipelines()
         self.objections += map(object_to_lacking, list_lacking(self.session, self.settings))
+
+    def list_repaired(self, name: str, before: State, after: State) -> list[str]:
+        """A table that becomes stored can get the repair that it has been waiting for."""
+        old, new = (defaults.complete_stored(state.options)["auto_repair"] for state in (before, after))
+        known = list(before.warnings) if old in (new, "all") and "store" not in self.relay.find_changes() else []
+        return [] if new == "off" else self.session.fetch_list(LIST_REPAIRABLE, name, known)
 
     def check_excludes(self) -> None:
         """The patterns are judged before the relay copies a table that they were to exclude.
@@ -286,7 +287,8 @@ class Trial:
     def compare_pipelines(self) -> None:
         """A table that joins a pipeline must not show what a pipeline that exists hides, and goes on hiding."""
         states = {name: (state := read_state(self.session, name), state) for name in self.unnamed}
-        self.after_of_unnamed = {name: after for name, (after, _) in states.items()}
+        self.effects_on_unnamed = {name: (after, self.list_repaired(name, self.before_of_unnamed[name], after))
+                                   for name, (after, _) in states.items()}
         states |= {each.step.name: (each.before, each.after or each.before) for each in self.outcomes
                    if each.step.exists}
         for outcome in self.outcomes:

@@ -160,7 +160,7 @@ sub compare_with_plan
 	delete @balance{ map { $_->{text} =~ /^table \S+, to (\S+)/ && $is_lacked{ $_->{name} } ? "kafka gets topic $1" : () }
 		  @{ $plan->{changes} } };
 	is(join('', map { $balance{$_} > 0 ? "only planned: $_\n" : "only done: $_\n" } grep { $balance{$_} } sort keys %balance),
-		'', "apply does what the plan lists: $what");
+		'', "apply does what the plan lists: $what") or diag explain $plan->{changes};
 	$state = $after;
 	exists $totals{ $_->{action} } and $totals{ $_->{action} }++ foreach @{ $plan->{changes} };
 	is_deeply($plan->{totals}, \%totals, 'the totals count the changes');
@@ -250,13 +250,22 @@ foreach my $role (qw(reader administrator))
 		$file = $changed if try_file($changed, $what) && !grep { $_ == $step } @slips;
 	}
 
-	# The pipeline would take the copies that the relay gives up at the same time.
-	foreach my $patterns ([ '(public|crm)\..*', 'public\.orders' ], [ 'public\.orders', '.*' ])
+	# With the second patterns the pipeline would take the copies that the relay gives up at the same time. With the
+	# last ones the relay again copies a table that the pipeline has sent, and doesn't want any more.
+	foreach my $patterns ([ '(public|crm)\..*', 'public\.orders' ], [ 'public\.(orders|items)', '.*' ],
+		[ 'public\.orders', '.*' ], [ 'public\..*', 'public\.orders' ])
 	{
 		$file->{source}{include} = $patterns->[0];
 		$file->{pipelines} = { NAME => { include => $patterns->[1] } };
 		ok(try_file($file, "include @$patterns"), 'the file is applied');
 	}
+
+	$file->{pipelines}{NAME_hashed} = { include => 'public\.orders', column_rules => make_rules([ '.*\.(card|note|phone)', 'hash' ]) };
+	ok(try_file($file, 'a pipeline with hashes'), 'the file is applied');
+	delete $file->{pipelines}{NAME_hashed};
+	$file->{kafka}{mask_key} = 'c' x 32;
+	ok(try_file($file, 'a new secret') && $is_repaired{"${name}_hashed reads public.orders"},
+		'the plan announces the repair in a pipeline that the file lacks');
 	$container->kill_all;
 }
 done_testing();
