@@ -144,7 +144,8 @@ def create_stand_ins(session: Session, tables: list[SourceTable], relay: Relay, 
 class Preview:
     def __init__(self, session: Session, settings: Settings, conninfo: str) -> None:
         self.session, self.relay, self.conninfo = session, settings.relay, conninfo
-        self.with_leaves = any(each.given.get("partitions") == "leaf" for each in settings.pipelines)
+        self.with_leaves = any(each.given.get("partitions") == "leaf" for each in settings.pipelines) or bool(
+            session.run("SELECT 1 FROM kafka.pipeline WHERE options ->> 'partitions' = 'leaf'"))
         self.failure: Problem | None = None
 
     @cached_property

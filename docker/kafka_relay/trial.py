@@ -292,13 +292,14 @@ class Trial:
         states |= {each.step.name: (each.before, each.after or each.before) for each in self.outcomes
                    if each.step.exists}
         for outcome in self.outcomes:
-            for other, (before, after) in omit(states, [outcome.step.name]).items() if outcome.joining else ():
-                excluded = list(outcome.joining)
+            joining = omit(outcome.joining, self.leaving)
+            for other, (before, after) in omit(states, [outcome.step.name]).items() if joining else ():
+                excluded = list(joining)
                 for state, option in (after, "include"), (after, "exclude"), (before, "exclude"):
                     excluded = self.session.fetch_list(LIST_MATCHING, excluded, split_option(state.options.get(option)))
                 self.objections += [
                     each.in_pipeline(outcome.step.name, is_late=True)
-                    for each in object_to_joining(outcome.joining, other, before.tables | after.tables, excluded)]
+                    for each in object_to_joining(joining, other, before.tables | after.tables, excluded)]
 
     def check_capacity(self) -> None:
         if not all(outcome.step.exists for outcome in self.outcomes):
