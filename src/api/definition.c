@@ -721,7 +721,8 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	if (changes_patterns(change) || after->follow_name != before->follow_name ||
 		(after->operations != before->operations && (after->include != NIL || after->follow_name)))
 		tk_note_redefinition(old, d);
-	if (tk_has_option(change, "follow") || tk_has_option(change, "table_rules"))
+	if (tk_has_option(change, "follow") || tk_has_option(change, "table_rules") ||
+		(changes_patterns(change) && tk_is_at_home(d->pipeline_id)))
 		tk_follow_waiting_tables(d);
 	if (changes_patterns(change))
 		tk_apply_patterns(old, d);

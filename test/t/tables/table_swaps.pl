@@ -187,6 +187,23 @@ is(tables_of($node, 'swap_given_up'), 'by_hand crm.late crm.stays', '... until i
 has_no_secret('... then', consume_until('swap_given_up.late', 1));
 is(query($node, q(SELECT topic FROM kafka.pipeline_tables WHERE "table" = 'crm.late'::regclass)),
 	'swap_given_up.late', '... and the table has the options of the old one');
+
+# A trial shows what the COMMIT would do, and the successor gets options that hide nothing too.
+query($node, <<'SQL');
+SELECT kafka.set_table('swap_given_up', 'crm.stays', '{"topic": "swap_given_up.stays"}');
+DROP TABLE crm.late, crm.stays;
+SELECT kafka.alter_pipeline('swap_given_up', '{"exclude": "crm[.].*"}');
+SQL
+create_tables('postgres', qw(crm.late crm.stays));
+my (undef, $tried, $told) = $node->psql('postgres', <<'SQL');
+BEGIN;
+SELECT FROM kafka.alter_pipeline('swap_given_up', '{"exclude": null}');
+SELECT topic FROM kafka.pipeline_tables WHERE "table"::text LIKE 'crm.%' ORDER BY 1;
+ROLLBACK;
+SQL
+is($tried =~ s/^\n//r, "swap_given_up.late\nswap_given_up.stays", 'successors join within the call that admits them');
+unlike($told, qr/is not sent/, '... which does not warn that they stay out');
+query($node, q(SELECT kafka.alter_pipeline('swap_given_up', '{"exclude": null}')));
 query($node, 'DROP TABLE crm.stays');
 set_include('null');
 create_tables('postgres', 'crm.stays');
