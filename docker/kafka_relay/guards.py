@@ -268,14 +268,20 @@ def object_to_joining(tables: dict[str, Table], other: str, sent: dict[str, Tabl
                                 f'column "{name}" of table {table} would be sent {here}, but is {there} in "{other}"')
 
 
-def warn_of_late_masks(pipeline: str, before: State, after: State) -> Iterator[Problem]:
+def find_late_masks(before: State, after: State) -> Iterator[tuple[str, list[str]]]:
+    """Yields the tables whose topics have more of some columns than they will get, with the columns' old forms."""
     for name, old in before.tables.items():
         new = after.tables.get(name, old)
         columns = [f'"{column}" {was}' for column, was in old.columns.items()
                    if new.columns.get(column, was).measure_exposure() < was.measure_exposure()]
         if columns and old.topic in before.written_topics:
-            yield Problem(f'pipeline "{pipeline}": topic "{old.topic}" keeps the values of table {name} that it '
-                          f"already has: {', '.join(columns)}",
-                          "The warning late_mask stays until Kafka has dropped these records.",
-                          f"To remove them now: {shlex.join(['kafka-relay', 'rebuild', pipeline, name])}",
-                          kind="late_mask")
+            yield name, columns
+
+
+def warn_of_late_masks(pipeline: str, before: State, after: State) -> Iterator[Problem]:
+    for name, columns in find_late_masks(before, after):
+        yield Problem(f'pipeline "{pipeline}": topic "{before.tables[name].topic}" keeps the values of table {name} '
+                      f"that it already has: {', '.join(columns)}",
+                      "The warning late_mask stays until Kafka has dropped these records.",
+                      f"To remove them now: {shlex.join(['kafka-relay', 'rebuild', pipeline, name])}",
+                      kind="late_mask")

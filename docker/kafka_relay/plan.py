@@ -234,7 +234,7 @@ class Plan:
                 and not self.settings.relay.options.get("set_replica_identity")
                 and row.item.removeprefix("table ") in self.trial.preview.keyless):
             return f'{row.hint} "set_replica_identity: true" below "source" gives all such tables a replica identity.'
-        if row.item == "erasure":
+        if row.item == "erasure" and row.kind != "left_topics":
             return '"kafka-relay rebuild <pipeline> <table>" removes the deleted rows of a table with a key at once.'
         return row.hint
 

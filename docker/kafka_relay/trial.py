@@ -8,7 +8,16 @@ from . import capacity, defaults
 from .checks import CheckRow
 from .cluster import Cluster
 from .excludes import Excludes
-from .guards import Keys, State, Table, list_rules, object_to_change, object_to_joining, warn_of_late_masks
+from .guards import (
+    Keys,
+    State,
+    Table,
+    find_late_masks,
+    list_rules,
+    object_to_change,
+    object_to_joining,
+    warn_of_late_masks,
+)
 from .heirs import Review, Verdict, has_lost_address, is_continuing, list_awaited, list_lacking, object_to_lacking
 from .lost_relay import LostRelay
 from .notes import list_noted_drops
@@ -265,10 +274,15 @@ class Trial:
         self.objections += map(object_to_lacking, list_lacking(self.session, self.settings))
 
     def list_repaired(self, name: str, before: State, after: State) -> list[str]:
-        """A table that becomes stored can get the repair that it has been waiting for."""
+        """A table that becomes stored can get the repair that it has been waiting for.
+
+        The extension acts on a late mask only at COMMIT, which a trial never reaches.
+        """
         old, new = (defaults.complete_stored(state.options)["auto_repair"] for state in (before, after))
         known = list(before.warnings) if old in (new, "all") and "store" not in self.relay.find_changes() else []
-        return [] if new == "off" else self.session.fetch_list(LIST_REPAIRABLE, name, known)
+        if new == "off":
+            return []
+        return sorted({*self.session.fetch_list(LIST_REPAIRABLE, name, known), *dict(find_late_masks(before, after))})
 
     def check_excludes(self) -> None:
         """The patterns are judged before the relay copies a table that they were to exclude.

@@ -54,9 +54,9 @@ advise_on_left_topics(const TkPlannedPipeline *pipeline)
 	foreach(lc, pipeline->keeps_tables ? tk_list_left_topics(pipeline->existing, InvalidOid) : NIL)
 		appendStringInfo(names, "%s%s", names->len > 0 ? ", " : "", strVal(lfirst(lc)));
 	if (names->len > 0)
-		(void) tk_report_row(pipeline->report, "erasure", TK_CHECK_OK,
-							 psprintf("deleted rows may stay in these former topics of tables: %s", names->data),
-							 "Delete these topics unless other tables use them.");
+		tk_report_row(pipeline->report, "erasure", TK_CHECK_OK,
+					  psprintf("deleted rows may stay in these former topics of tables: %s", names->data),
+					  "Delete these topics unless other tables use them.")->kind = "left_topics";
 }
 
 void

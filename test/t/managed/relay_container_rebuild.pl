@@ -1,4 +1,5 @@
-# "kafka-relay rebuild" asks first, and its messages name switches. "plan" names the topics without a deadline.
+# "kafka-relay rebuild" asks first, and its messages name switches. "plan" names the topics without a deadline,
+# and the tables that a late mask sends again.
 use strict;
 use warnings;
 
@@ -19,11 +20,11 @@ sub run { return $container->run_script([@_]); }
 
 query($source, <<'SQL');
 CREATE TABLE audit (id int PRIMARY KEY);
-CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE parted (id int PRIMARY KEY, note text) PARTITION BY LIST (id);
 CREATE TABLE parted_1 PARTITION OF parted FOR VALUES IN (1); CREATE TABLE parted_2 PARTITION OF parted FOR VALUES IN (2);
 INSERT INTO parted VALUES (1), (2);
 SQL
-$container->write_file(<<'END');
+$container->write_file(my $file = <<'END');
 name: renewed
 source:
   url: ${URL}
@@ -55,6 +56,17 @@ is(list_ops($topic), 'r1 r2', 'the refused command has changed nothing');
 like(run(qw(rebuild renewed parted --yes --delete-archived)), qr/^0: .*is rebuilt/s, 'the switch lets the command go on');
 is(list_ops($topic), 'r2', 'the topic has only the living row');
 is(query($relay, 'SELECT count(*) FROM kafka.warnings'), 0, 'no warning is left');
+
+$container->write_file($file =~ s/ *auto_repair: off\n//r . "      parted: {mask: {note: omit}}\n");
+like(run('plan'), qr/auto_repair may send the rows of table public.parted again/, 'a plan announces the rows after a late mask');
+$container->write_file($file);
+
+query($source, 'CREATE TABLE audit_new (id int PRIMARY KEY); INSERT INTO audit_new VALUES (1)');
+consume_until('renewed.public.audit_new', 1);
+query($source, 'BEGIN; DROP TABLE audit; ALTER TABLE audit_new RENAME TO audit; COMMIT');
+catch_up($relay);
+like(run('plan'), qr/former topics of tables: renewed.public.audit_new\nHINT: +Delete these topics/,
+	'a plan proposes no rebuild for a former topic');
 $container->kill_all;
 
 done_testing();
