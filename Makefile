@@ -42,13 +42,15 @@ LIBRARIES_CFLAGS = $(RDKAFKA_CFLAGS) $(OPENSSL_CFLAGS) $(CURL_CFLAGS)
 # -Bsymbolic: calls between our files don't go through the linker's table, as with the hidden symbols of version 16
 SHLIB_LINK = $(LIBRARIES) $(libpq) $(if $(filter linux,$(PORTNAME)),$(BIND_LOCALLY))
 BIND_LOCALLY = -Wl,-Bsymbolic
+# A distribution's package is built by that distribution's compiler, which may know C23 only as gnu2x.
+C_STANDARD ?= gnu23
 # -Wno-unused-parameter: callbacks have the parameters that PostgreSQL and librdkafka give them
 WARNINGS = -Wall -Wextra -Wno-unused-parameter $(if $(WERROR),-Werror)
 # -isystem: warnings are about our code, not about PostgreSQL's headers
 PG_CPPFLAGS = -I$(srcdir)/src -isystem $(shell $(PG_CONFIG) --includedir-server) -isystem $(includedir) \
 	$(LIBRARIES_CFLAGS) $(if $(FAILPOINTS),-DTK_FAILPOINTS)
 # -MMD: PGXS looks at no headers
-PG_CFLAGS = $(WARNINGS) -MMD -MP
+PG_CFLAGS = -std=$(C_STANDARD) $(WARNINGS) -MMD -MP
 # no bitcode for the JIT: nothing here is called per row of a query
 override with_llvm = no
 

@@ -37,7 +37,7 @@ shared_preload_libraries.
 %build
 # PGXS would add the RUNPATH %%{pginstdir}/lib, which check-rpaths refuses on EL10 and Fedora. The library needs none,
 # because PGDG's package with libpq names that folder in /etc/ld.so.conf.d.
-%{__make} %{?_smp_mflags} PG_CONFIG=%{pginstdir}/bin/pg_config enable_rpath=no
+%{__make} %{?_smp_mflags} PG_CONFIG=%{pginstdir}/bin/pg_config enable_rpath=no C_STANDARD=gnu2x
 
 %install
 %{__make} install PG_CONFIG=%{pginstdir}/bin/pg_config DESTDIR=%{buildroot}

@@ -252,6 +252,13 @@ tk_slot_is_active(const ReplicationSlot *slot)
 #define tk_check_standby_requirements() tk_check_decoding_requirements()
 #endif
 
+/* Before version 16 a walker of node trees has the type "bool (*) ()", which in C23 has no parameters. */
+#if PG_VERSION_NUM < 160000
+#define TK_WALKER(function) ((void *) (function))
+#else
+#define TK_WALKER(function) (function)
+#endif
+
 #if PG_VERSION_NUM >= 190000
 #define tk_check_decoding_requirements() CheckLogicalDecodingRequirements(false)
 #define tk_create_init_context(plugin, routine, prepare, write) \

@@ -39,6 +39,7 @@
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 
+#include "base/pg_compat.h"
 #include "own_catalog/relay_copies.h"
 #include "pipelines/definitions.h"
 #include "publishing/filter.h"
@@ -205,7 +206,7 @@ check_node(Node *node, void *arg)
 				 errmsg("a publication can't select rows by \"%s\"", source->condition),
 				 errdetail("%s", problem),
 				 errhint("Use columns, constants, and PostgreSQL's own types, operators and immutable functions.")));
-	return expression_tree_walker(node, check_node, arg);
+	return expression_tree_walker(node, TK_WALKER(check_node), arg);
 }
 
 /* People try a cast next, which check_node() would refuse without naming the cause. */

@@ -16,6 +16,7 @@
 #include "parser/scanner.h"
 #include "utils/builtins.h"
 
+#include "base/pg_compat.h"
 #include "base/subtransaction.h"
 #include "publishing/filter.h"
 #include "publishing/filter_text.h"
@@ -42,7 +43,7 @@ collect_references(Node *node, void *arg)
 		if (IsA(name, String) && (renaming->old_name == NULL || strcmp(strVal(name), renaming->old_name) == 0))
 			renaming->references = lappend(renaming->references, node);
 	}
-	return raw_expression_tree_walker(node, collect_references, arg);
+	return raw_expression_tree_walker(node, TK_WALKER(collect_references), arg);
 }
 
 static bool

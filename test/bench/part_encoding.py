@@ -7,7 +7,7 @@ from servers import BUILD, output
 
 
 def measure(settings, results):
-    output("cc", "-O2", "-std=gnu99", "-Wall", "-Wextra", "-Wno-unused-parameter", "-Werror", "-o", BUILD + "/encode",
+    output("cc", "-O2", "-std=gnu23", "-Wall", "-Wextra", "-Wno-unused-parameter", "-Werror", "-o", BUILD + "/encode",
            "test/bench/encode.c", "-Isrc", *sorted(glob.glob("src/records/**/*.c", recursive=True)), "-lm")
     found = medians_by_label([json.loads(output(BUILD + "/encode")) for _ in range(settings.rounds)])
     results.table("encoding", "Nanoseconds to encode a record", found,

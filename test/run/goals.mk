@@ -284,7 +284,7 @@ PURE = $(filter-out $(PROTOCOL) $(shell grep -l '^#include "postgres.h"' $(C_FIL
 PURE_OBJS = $(PURE:src/%.c=$(UNIT)/%.o)
 UNIT_TESTS = $(patsubst test/unit/%.c,$(UNIT)/%,$(sort $(wildcard test/unit/test_*.c)))
 # Compiling takes longer than running, and twice as long with -g -O1. The sanitizers' reports need only -g1.
-UNIT_CFLAGS = -std=gnu99 -pipe -g1 -Og -fsanitize=address,undefined -fno-sanitize-recover=undefined \
+UNIT_CFLAGS = -std=$(C_STANDARD) -pipe -g1 -Og -fsanitize=address,undefined -fno-sanitize-recover=undefined \
 	-fno-omit-frame-pointer $(WARNINGS) -Werror -Wdeclaration-after-statement -DTK_UNIT_TEST -Isrc $(LIBRARIES_CFLAGS) \
 	$(UNIT_COPT)
 # gold links in a third of the time.
@@ -316,7 +316,7 @@ $(SIM)/planted: test/unit/plant test/unit/mistakes.patch $(PROTOCOL)
 	@touch $@
 
 build/simulate: $(SIM)/planted $(SIMULATED_AS_IS) $(wildcard test/unit/*.[ch]) $(H_FILES)
-	$(CC) -std=gnu99 -g -O2 $(WARNINGS) -Werror -Isrc $(SIMULATION_CFLAGS) -o $@ $(SIMULATED)
+	$(CC) -std=$(C_STANDARD) -g -O2 $(WARNINGS) -Werror -Isrc $(SIMULATION_CFLAGS) -o $@ $(SIMULATED)
 
 $(UNIT)/test_protocol: $(SIM)/planted $(SIMULATED_AS_IS) $(wildcard test/unit/*.[ch]) $(H_FILES)
 	$(CC) $(UNIT_CFLAGS) $(SIMULATION_CFLAGS) $(UNIT_LDFLAGS) -o $@ $(SIMULATED)
