@@ -1,9 +1,7 @@
 """A relay with the default options, and a pipeline of all its tables."""
 import contextlib
-import os
 from collections.abc import Iterator
 
-from pipelines import create_pipeline, create_server, discard_pipeline
 from relays import Receiver, create_relay
 
 
@@ -15,11 +13,5 @@ def filed_relay(receiver: Receiver, pipeline: str, **options: str) -> Iterator[N
     """
     with receiver.awaiting_relay():
         receiver.sql("relay", create_relay(store="auto", confirm="kafka"))
-        with receiver.connected("relay"):
-            create_server("kafka", os.environ["BROKER"])
-            create_pipeline(pipeline, "publication => NULL", include=".*", **options)
-        try:
+        with receiver.sending(pipeline, **options):
             yield
-        finally:
-            with receiver.connected("relay"):
-                discard_pipeline(pipeline)

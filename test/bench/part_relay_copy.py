@@ -143,7 +143,7 @@ def measure_copy(receiver, name, rows, port):
     size = "SELECT pg_total_relation_size('orders') / 1048576.0"
     sql("TRUNCATE ticks")
     found = {"plain_s": copy_plainly(receiver, port), "source_mb": float(sql(size))}
-    with receiver.awaiting_relay(name):
+    with receiver.awaiting_relay(), receiver.sending(name, snapshot="none", auto_repair="off"):
         ticker = Ticker(name, rows)
         creation = Call(receiver, create_relay(port, store=True))
         wait_until("the relay streams", lambda: creation.is_over() or is_streaming())

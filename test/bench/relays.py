@@ -89,30 +89,38 @@ class Receiver:
             self.sql("postgres", f"DROP DATABASE {name} (FORCE)")
 
     @contextlib.contextmanager
-    def awaiting_relay(self, pipeline=None):
-        """Makes the database "relay", in which the caller creates the relay. The pipeline sends only changes."""
+    def awaiting_relay(self):
+        """Makes the database "relay", in which the caller creates the relay."""
         with self.database("relay"):
-            with self.connected("relay"):
-                sql("CREATE EXTENSION transactional_kafka")
-                if pipeline:
-                    create_server("kafka", os.environ["BROKER"])
-                    create_pipeline(pipeline, "publication => NULL", include=".*", snapshot="none")
+            self.sql("relay", "CREATE EXTENSION transactional_kafka")
             try:
                 yield
             finally:
-                if pipeline:
-                    with self.connected("relay"):
-                        discard_pipeline(pipeline)
                 self.sql("relay", "CALL kafka.drop_relay('bench')")
+
+    @contextlib.contextmanager
+    def sending(self, pipeline, **options):
+        """Makes a pipeline of all tables of the relay."""
+        with self.connected("relay"):
+            create_server("kafka", os.environ["BROKER"])
+            create_pipeline(pipeline, "publication => NULL", include=".*", **options)
+        try:
+            yield
+        finally:
+            with self.connected("relay"):
+                discard_pipeline(pipeline)
 
     @contextlib.contextmanager
     def relay(self, pipeline=None, store=True):
         """Makes a relay of the current database, and gives the seconds that this has taken.
 
-        Without "store" it has the default, auto, which stores no table with a primary key.
+        Without "store" it has the default, auto, which stores no table with a primary key. The pipeline comes after the
+        relay, as in the manual. An earlier one would get the existing rows by a repair, during the measurement.
         """
-        with self.awaiting_relay(pipeline):
-            yield timed(self.sql, "relay", create_relay(store=store or "auto"))
+        with self.awaiting_relay():
+            seconds = timed(self.sql, "relay", create_relay(store=store or "auto"))
+            with self.sending(pipeline, snapshot="none") if pipeline else contextlib.nullcontext():
+                yield seconds
 
     @contextlib.contextmanager
     def bare(self, workload, size):
