@@ -16,6 +16,7 @@ from pipelines import create_pipeline, discard_pipeline, pause, worker_pid
 from servers import BUILD, TOP, free_port, output, servers, sql, wait_until
 
 JAVA = ["java", "-Xms2g", "-Xmx2g", "-XX:+UseG1GC", "-XX:-UsePerfData",
+        "--enable-native-access=ALL-UNNAMED", "--sun-misc-unsafe-memory-access=allow",
         "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
         # Flink warns of a name's collision at each checkpoint.
         "-Dorg.slf4j.simpleLogger.log.org.apache.flink.metrics=error"]
@@ -165,7 +166,7 @@ class Flink(JavaPeer):
         jars = sorted(glob.glob(BUILD + "/flink/**/*.jar", recursive=True),
                       key=lambda jar: "/flink-connector-" not in jar)
         classes = servers.dir + "/flink"
-        output("java", "-jar", *glob.glob(BUILD + "/flink/ecj-*.jar"), "-17", "-nowarn", "-proc:none",
+        output("java", "-jar", *glob.glob(BUILD + "/flink/ecj-*.jar"), "-25", "-nowarn", "-proc:none",
                "-cp", ":".join(jars), "-d", classes, TOP + "/test/bench/flink/Job.java")
         self.class_path = ":".join([classes, *jars])
 

@@ -95,7 +95,7 @@
     <dependency>
       <groupId>org.postgresql</groupId>
       <artifactId>postgresql</artifactId>
-      <version>42.7.13</version>
+      <version>42.7.15</version>
       <exclusions>
         <exclusion>
           <groupId>*</groupId>
@@ -106,7 +106,7 @@
     <dependency>
       <groupId>com.datadoghq</groupId>
       <artifactId>sketches-java</artifactId>
-      <version>0.8.2</version>
+      <version>0.8.3</version>
       <exclusions>
         <exclusion>
           <groupId>*</groupId>
@@ -315,7 +315,7 @@
     <dependency>
       <groupId>org.apache.avro</groupId>
       <artifactId>avro</artifactId>
-      <version>1.12.0</version>
+      <version>1.12.2</version>
       <exclusions>
         <exclusion>
           <groupId>*</groupId>
@@ -337,7 +337,7 @@
     <dependency>
       <groupId>org.eclipse.jdt</groupId>
       <artifactId>ecj</artifactId>
-      <version>3.33.0</version>
+      <version>3.47.0</version>
       <exclusions>
         <exclusion>
           <groupId>*</groupId>

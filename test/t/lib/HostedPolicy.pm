@@ -19,7 +19,7 @@ sub compile_policy
 	my ($compiler) = glob(($ENV{ORACLE_JARS} || "$top/build/oracle") . '/ecj-*.jar');
 	my $classes    = PostgreSQL::Test::Utils::tempdir();
 	my @command    = (
-		qw(java -XX:TieredStopAtLevel=1 -jar), $compiler, qw(-17 -nowarn -d), $classes,
+		qw(java -XX:TieredStopAtLevel=1 -jar), $compiler, qw(-25 -nowarn -d), $classes,
 		'-cp', join(':', glob "$jars/kafka-clients-*.jar"), "$top/test/programs/kafka/HostedPolicy.java");
 
 	my $output = '';

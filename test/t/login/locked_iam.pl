@@ -33,7 +33,7 @@ sub accept_key
 }
 
 $ENV{KAFKA_CLASSES} = $directory;
-IPC::Run::run([ 'java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-jar', $compiler, '-17', '-nowarn',
+IPC::Run::run([ 'java', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-jar', $compiler, '-25', '-nowarn',
 		'-cp', join(':', glob "$jars/kafka-clients-*.jar"), '-d', $ENV{KAFKA_CLASSES},
 		"$here/../../programs/kafka/IamValidator.java" ], '<', \undef, '>&', \$output) or die $output;
 accept_key('AKIASHOP', 'hidden+sesame/42', '-', time + 86400);

@@ -7,11 +7,15 @@
   <artifactId>test-sink</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
+  <properties>
+    <!-- the latest of the series for which the sink is built -->
+    <hibernate.version>7.2.19.Final</hibernate.version>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>io.debezium</groupId>
       <artifactId>debezium-connector-jdbc</artifactId>
-      <version>3.5.0.Final</version>
+      <version>3.6.0.Final</version>
       <exclusions>
         <!-- Connect has these, and its Jackson would not accept modules of another one. -->
         <exclusion>
@@ -25,6 +29,11 @@
         <exclusion>
           <groupId>org.apache.kafka</groupId>
           <artifactId>*</artifactId>
+        </exclusion>
+        <!-- the former name of the one below -->
+        <exclusion>
+          <groupId>org.hibernate</groupId>
+          <artifactId>hibernate-agroal</artifactId>
         </exclusion>
         <!-- drivers for other databases -->
         <exclusion>
@@ -48,6 +57,16 @@
           <artifactId>*</artifactId>
         </exclusion>
       </exclusions>
+    </dependency>
+    <dependency>
+      <groupId>org.hibernate.orm</groupId>
+      <artifactId>hibernate-core</artifactId>
+      <version>${hibernate.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>org.hibernate.orm</groupId>
+      <artifactId>hibernate-agroal</artifactId>
+      <version>${hibernate.version}</version>
     </dependency>
   </dependencies>
 </project>
