@@ -6,12 +6,22 @@
 #   docker build -t transactional-kafka --build-arg PACKAGES=postgresql-17-postgis-3 .
 
 ARG BASE=postgres:17-trixie
+# Its programs run with the base image's libraries, so it must not be of a newer Debian than that.
+ARG PYTHON=python:3.15-slim-trixie
+
+# That image has no compiled modules, and each health check would compile them again.
+FROM $PYTHON AS python
+COPY docker/requirements.txt /
+RUN python3.15 -m pip install -q --no-cache-dir --only-binary :all: --no-deps --root-user-action ignore \
+      --target /usr/local/lib/kafka-relay/libraries -r /requirements.txt && \
+    python3.15 -m compileall -q -x site-packages /usr/local/lib/python3.15
 
 FROM $BASE AS libraries
 # librdkafka brings libcurl and OpenSSL. The base image has no CAs, without which no hosted Kafka would be trusted.
+# psycopg calls libpq through libffi.
 RUN apt-get update && \
-    apt-get install -y --no-install-recommends ca-certificates kcat libcjson1 librdkafka1 \
-      prometheus-postgres-exporter python3-javaproperties python3-psycopg python3-yaml tini && \
+    apt-get install -y --no-install-recommends ca-certificates kcat libcjson1 libffi8 librdkafka1 \
+      prometheus-postgres-exporter tini && \
     rm -rf /var/lib/apt/lists/*
 
 # Debian 12's librdkafka fails both checks. kcat reports on the library that the server will load.
@@ -57,6 +67,7 @@ RUN list() { ls "/usr/share/postgresql/$PG_MAJOR/extension" | sed -n 's/[.]contr
     apt-get install -y --no-install-recommends "postgresql-$PG_MAJOR-pgvector" $PACKAGES && \
     rm -rf /var/lib/apt/lists/* && \
     { echo postgis; echo vector; list | grep -vxF "$before"; } | sort -u >/usr/local/lib/kafka-relay/extensions
+COPY --from=python /usr/local/ /usr/local/
 COPY --from=build /installed/usr/ /usr/
 # initdb copies this file. A data directory that exists already needs the two lines in its own postgresql.conf.
 RUN printf '%s\n' "wal_level = logical" "shared_preload_libraries = 'transactional_kafka'" \
@@ -71,7 +82,8 @@ RUN gosu postgres initdb --no-sync --auth=reject /tmp/trial >/dev/null && \
 # Without a relay's settings the entrypoint is the base image's, and the health check always succeeds. The start
 # period is for a relay's first copy, because the check fails until that copy has ended.
 RUN ln -s ../lib/kafka-relay/kafka-relay /usr/local/bin/ && command -v docker-ensure-initdb.sh && \
-    python3 -m compileall -q /usr/local/lib/kafka-relay
+    ldconfig && python3.15 -m compileall -q /usr/local/lib/kafka-relay/kafka_relay && \
+    PYTHONPATH=/usr/local/lib/kafka-relay/libraries python3.15 -c 'import javaproperties, psycopg, yaml'
 HEALTHCHECK --interval=10s --timeout=30s --start-period=1h --retries=6 CMD ["kafka-relay", "health"]
 ENTRYPOINT ["kafka-relay", "start"]
 CMD ["postgres"]

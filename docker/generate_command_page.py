@@ -1,4 +1,4 @@
-#!/usr/bin/python3 -B
+#!/usr/bin/env -S PYTHONPATH=build/relay python3.15 -B
 """Writes the commands and exit codes of kafka-relay's help into doc/command.md. "make schema" runs this program.
 
 It replaces only the text between the page's two marks. An argument that several commands share is described once.

@@ -1,4 +1,4 @@
-#!/usr/bin/python3 -B
+#!/usr/bin/env -S PYTHONPATH=build/relay python3.15 -B
 """Writes kafka_relay/relay.schema.json, the JSON Schema of a relay's file. "make schema" runs this program.
 
 Names, words and ranges come from the tables by which the extension and kafka_relay read them, and descriptions from

@@ -5,7 +5,6 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 from urllib.parse import quote
 
 from . import variables
@@ -22,8 +21,6 @@ SOURCE_KEYS = "url", "password", "ca", "include", "exclude"
 
 METRICS = r"(.*:)?[0-9]+", "must be a port, or an address and a port."
 ONE_LINE = r"[^\n]*", "must be one line."
-
-Part = TypeVar("Part")
 
 SWITCHES = {"yes": True, "on": True, "no": False, "off": False}
 
@@ -323,7 +320,7 @@ class Inputs:
         """All parts are read, so that the user can correct a slip in each of them at once."""
         problems: list[Problem] = []
 
-        def attempt(read: Callable[[], Part]) -> Part | None:
+        def attempt[Part](read: Callable[[], Part]) -> Part | None:
             try:
                 return read()
             except Problem as problem:

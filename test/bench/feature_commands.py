@@ -40,6 +40,7 @@ class Container:
         self.postmasters: list[int] = []
         servers.as_user("mkdir", str(self.folder))
         shutil.copytree(TOP + "/docker", self.folder / "programs")
+        shutil.copytree(TOP + "/build/relay", self.folder / "programs/libraries")
         shutil.copytree(TOP + "/test/container/images", self.folder / "programs", dirs_exist_ok=True)
         output("chmod", "-R", "a+rX", str(self.folder))
         self.command = TOP + "/test/run/run_as", str(self.folder / "programs/kafka-relay")

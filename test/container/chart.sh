@@ -8,7 +8,8 @@ refuses() { ! render "${@:2}" && has "$1" render "${@:2}"; }
 # evaluate TEMPLATE EXPRESSION OPTION...: prints that expression of Python, in which "it" is the rendered object
 evaluate() {
   render -s "templates/$1.yaml" "${@:3}" |
-    /usr/bin/python3 -c 'import sys, yaml; it = yaml.safe_load(sys.stdin); print(eval(sys.argv[1]))' "$2"
+    PYTHONPATH=build/relay python3.15 -c \
+      'import sys, yaml; it = yaml.safe_load(sys.stdin); print(eval(sys.argv[1]))' "$2"
 }
 print_checksum() { evaluate statefulset 'it["spec"]["template"]["metadata"]["annotations"]["checksum/config"]' "$@"; }
 rolls_pod() { [ "$(print_checksum)" != "$(print_checksum "$@")" ]; }

@@ -115,6 +115,8 @@ build_stand_ins() {
     tar -C "$dir/debian" -c . | docker import - localhost/debian || return
   rm -rf "$context"
   cp -a test/container/images "$context" && cp -al "$jars" "$context/jars" &&
+    cp -al "$dir/python" "$context/python" &&
+    build -f "$context/Containerfile" --target python -t "$python_image" "$context" &&
     build -f "$context/Containerfile" --target postgres -t "$source_image" "$context" &&
     build -f "$context/Containerfile" --target kafka -t "$kafka_image" "$context"
 }

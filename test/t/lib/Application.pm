@@ -252,8 +252,9 @@ sub run_migrations
 	my ($input, $output, $errors) = ('', '', '');
 	my @environment = ('PGHOST=' . $node->host, 'PGPORT=' . $node->port, "PGDATABASE=$name", "PGUSER=$name",
 		"PYTHONPATH=$ENV{TK_APPLICATIONS}/$name");
+	my ($python) = split ' ', PostgreSQL::Test::Utils::slurp_file("$ENV{TK_APPLICATIONS}/$name/complete");
 	my $program = IPC::Run::start(
-		[ 'env', '-C', $folder, @environment, qw(python3 -B -S), "$programs/migrate_$name.py" ],
+		[ 'env', '-C', $folder, @environment, $python, qw(-B -S), "$programs/migrate_$name.py" ],
 		\$input, \$output, \$errors);
 
 	while ($program->pumpable)

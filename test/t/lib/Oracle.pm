@@ -26,6 +26,9 @@ my $classes;
 my @java = qw(java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -XX:-PrintWarnings
   -Xverify:none -Xms192m -Xmx512m -XX:MetaspaceSize=128m -XX:+UseTransparentHugePages -Xlog:pagesize=off);
 
+# Otherwise Java warns of the libraries for compression and Protobuf.
+push @java, qw(--enable-native-access=ALL-UNNAMED --sun-misc-unsafe-memory-access=allow);
+
 # The first test of a run that needs the classes compiles them. Without test/check each test does.
 sub classes
 {
@@ -47,7 +50,7 @@ sub compile
 
 	# the compiler accepts no * in a class path
 	my $path = join ':', map { glob } split /:/, $jars =~ s/\*/*.jar/gr;
-	IPC::Run::run([ @java, '-jar', $compiler, '-17', '-nowarn', '-proc:none', '-cp', $path, '-d', "$target.$$",
+	IPC::Run::run([ @java, '-jar', $compiler, '-25', '-nowarn', '-proc:none', '-cp', $path, '-d', "$target.$$",
 			glob "$top/test/programs/oracle/*.java" ], '<', \undef, '>&', \$output, IPC::Run::timeout($timeout))
 	  or croak "compiling test/programs/oracle: $output";
 	rename "$target.$$", $target or croak "$target: $!";
@@ -59,7 +62,7 @@ sub java_program
 {
 	my ($name, @arguments) = @_;
 
-	return (@java, '-Dfile.encoding=UTF-8', '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn',
+	return (@java, '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn',
 		'-cp', classes() . ":$jars", $name, @arguments);
 }
 
@@ -88,7 +91,7 @@ sub run_python
 	my ($name, $output, @arguments) = @_;
 
 	local $ENV{PYTHONPATH} = $ENV{TK_PYTHON} || "$top/build/python";
-	return IPC::Run::run([ 'python3', "$top/test/programs/oracle/$name.py", @arguments ],
+	return IPC::Run::run([ 'python3.15', "$top/test/programs/oracle/$name.py", @arguments ],
 		'<', \undef, '>&', $output, IPC::Run::timeout($timeout));
 }
 

@@ -62,7 +62,7 @@ sub test_scenarios
 	local $ENV{PYTHONUTF8} = 1;
 	local $ENV{TK_RELAY} = $o{relay} // '';
 
-	open my $results, '-|', 'python3', "$top/test/generator/run.py", @lanes or die "python3: $!";
+	open my $results, '-|', 'python3.15', "$top/test/generator/run.py", @lanes or die "python3.15: $!";
 	while (my $line = <$results>)
 	{
 		pass_on($line);

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use Container;
+use File::Basename qw(dirname);
 use HintCases qw(list_relay_cases);
 use Hints qw(list_statements);
 use IPC::Run ();
@@ -56,8 +57,9 @@ sub apply_setting
 sub parse_yaml
 {
 	my ($line) = @_;
+	local $ENV{PYTHONPATH} = dirname(__FILE__) . '/../../../build/relay';
 
-	IPC::Run::run([ '/usr/bin/python3', '-c', 'import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.stdin)))' ],
+	IPC::Run::run([ 'python3.15', '-c', 'import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.stdin)))' ],
 		\$line, \my $json) or die "no YAML: $line";
 	return decode_json($json);
 }

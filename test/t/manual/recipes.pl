@@ -56,7 +56,7 @@ sub start_python
 	my ($name, $program, $input, $output) = @_;
 	local $ENV{PYTHONPATH} = $ENV{TK_PYTHON};
 
-	$run{$name} = IPC::Run::start([ 'python3', write_file("$name.py", $program) ],
+	$run{$name} = IPC::Run::start([ 'python3.15', write_file("$name.py", $program) ],
 		'<', $input, '>', $output, '2>', "$PostgreSQL::Test::Utils::log_path/$name.log");
 	return;
 }

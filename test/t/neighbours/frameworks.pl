@@ -30,7 +30,7 @@ sub run_tool
 	local $ENV{DJANGO_SETTINGS_MODULE} = 'with_recipe';
 	local $ENV{ALEMBIC_CONFIG}         = "$projects/alembic/alembic.ini";
 	my $output = '';
-	my $done   = IPC::Run::run([ qw(python3 -B -m), @arguments ], '<', \undef, '>&', \$output);
+	my $done   = IPC::Run::run([ qw(python3.15 -B -m), @arguments ], '<', \undef, '>&', \$output);
 
 	return ($done, $output);
 }

@@ -44,7 +44,7 @@ local $ENV{PYTHONPATH} = $ENV{TK_PYTHON} || dirname(__FILE__) . '/../../../build
 local $ENV{PYTHONDONTWRITEBYTECODE} = 1;
 local $ENV{PYTHONUTF8} = 1;
 
-open my $results, '-|', 'python3', dirname(__FILE__) . '/../../generator/predictions.py', @seeds or die "python3: $!";
+open my $results, '-|', 'python3.15', dirname(__FILE__) . '/../../generator/predictions.py', @seeds or die "python3.15: $!";
 my @lines = <$results>;
 ok(close($results), 'the generator has ended without an error');
 pass_on($_) foreach @lines;

@@ -52,7 +52,7 @@ sub start_consumer
 
 	local $ENV{PYTHONPATH} = $ENV{TK_PYTHON} || "$top/build/python";
 	$consumer = IPC::Run::start([
-			'python3', "$top/examples/apply_by_watermarks.py", broker(), $name, "$folder/$name.db", @names, '--query',
+			'python3.15', "$top/examples/apply_by_watermarks.py", broker(), $name, "$folder/$name.db", @names, '--query',
 			$query
 		],
 		'<', \undef, '>>', "$folder/$name.seen", '2>>', "$folder/errors");

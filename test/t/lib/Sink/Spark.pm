@@ -31,7 +31,7 @@ sub start
 	  ("$installed/python", "$installed/python/pyspark", "$installed/*", '127.0.0.1');
 	local $ENV{PYSPARK_SUBMIT_ARGS} = join ' ', '--master local[1] --properties-file spark.conf',
 	  "--driver-java-options '@{[ $self->list_java_options ]}'", (map { "--conf $_" } @settings), 'pyspark-shell';
-	$self->launch('python3', $self->locate_program('spark/session.py'));
+	$self->launch('python3.15', $self->locate_program('spark/session.py'));
 	$self->call(execute => $self->read_recipe('tables.sql'));
 	$self->call(start => 'job.py');
 	return;
