@@ -23,11 +23,14 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - {postgresql: 15, image: 'debian:12', runner: ubuntu-latest, linters: true}
-          - {postgresql: 15, image: 'debian:12', runner: ubuntu-24.04-arm}
-          - {postgresql: 18, image: 'debian:13', runner: ubuntu-latest, pgdg: true}
+          - {postgresql: 15, image: 'python:3.15-bookworm', runner: ubuntu-latest, linters: true}
+          - {postgresql: 15, image: 'python:3.15-bookworm', runner: ubuntu-24.04-arm}
+          - {postgresql: 18, image: 'gcc:16', runner: ubuntu-latest, pgdg: true}
     env:
       PG_MAJOR: ${{ matrix.postgresql }}
+      # Debian 12's GCC knows C23 only by this name.
+      C_STANDARD: ${{ matrix.image == 'gcc:16' && 'gnu23' || 'gnu2x' }}
+      MAVEN: 3.10.3
       ALL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 60 || 240 }}
@@ -36,8 +39,7 @@ jobs:
       # The tests kill servers, whose children an init process must reap. They also mount a small disk, and fill it.
       options: --init --shm-size=1g --cap-add=SYS_ADMIN --security-opt=apparmor=unconfined
     steps:
-      - name: Install git and make
-        run: apt-get -qq update && apt-get -qq install -y --no-install-recommends git make ca-certificates
+      - run: apt-get -qq update
       # No stable Debian has this version, and the testing one drops it when the next version appears.
       - name: Add PGDG's repository
         if: matrix.pgdg
@@ -45,6 +47,19 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - if: matrix.image == 'gcc:16'
+        uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
+      - name: Install Maven
+        run: |
+          curl -fsSL "https://repo.maven.apache.org/maven2/org/apache/maven/apache-maven/$MAVEN/apache-maven-$MAVEN-bin.tar.gz" |
+            tar -xz -C /opt
+          echo "/opt/apache-maven-$MAVEN/bin" >>"$GITHUB_PATH"
       - if: matrix.linters && env.ALL == 'false'
         run: .ci/run
       - if: matrix.linters && env.ALL == 'true'
