@@ -98,4 +98,4 @@ def print_cells(title, lines):
     print(f"\n{title}\n")
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     for label, *cells in lines:
-        print("  " + "  ".join([label.ljust(widths[0]), *map(str.rjust, cells, widths[1:])]))
+        print("  " + "  ".join([label.ljust(widths[0]), *map(str.rjust, cells, widths[1:], strict=True)]))
