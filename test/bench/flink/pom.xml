@@ -1,5 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- make peers: Flink with its CDC source and its Kafka sink, and a Java compiler for the job. -->
+<!-- make peers: Flink with its CDC source and its Kafka sink, and a Java compiler for the job. Flink CDC
+     exists for Flink 2.2 at most. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>transactional_kafka</groupId>
@@ -40,7 +41,8 @@
     <dependency>
       <groupId>org.apache.flink</groupId>
       <artifactId>flink-connector-kafka</artifactId>
-      <version>5.0.0-2.2</version>
+      <!-- Version 5 brings Kafka's client 4, which lacks methods that Flink CDC's JsonConverter calls. -->
+      <version>4.0.1-2.0</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
