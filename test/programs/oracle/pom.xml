@@ -10,9 +10,12 @@
   <version>1</version>
   <packaging>pom</packaging>
   <properties>
+    <!-- the version whose records and defaults the extension reproduces -->
     <debezium.version>3.7.0.Final</debezium.version>
+    <!-- that of test/programs/registry -->
     <apicurio.version>2.6.13.Final</apicurio.version>
-    <flink.version>1.20.4</flink.version>
+    <!-- The libraries flink-shaded-* must be those that this version is built with. -->
+    <flink.version>2.3.0</flink.version>
   </properties>
   <dependencies>
     <dependency>
@@ -194,7 +197,7 @@
     <dependency>
       <groupId>org.apache.flink</groupId>
       <artifactId>flink-shaded-jackson</artifactId>
-      <version>2.14.2-17.0</version>
+      <version>2.20.1-21.0</version>
       <exclusions>
         <exclusion>
           <groupId>*</groupId>
@@ -205,7 +208,7 @@
     <dependency>
       <groupId>org.apache.flink</groupId>
       <artifactId>flink-shaded-guava</artifactId>
-      <version>31.1-jre-17.0</version>
+      <version>33.5.0-jre-21.0</version>
       <exclusions>
         <exclusion>
           <groupId>*</groupId>
@@ -216,7 +219,7 @@
     <dependency>
       <groupId>org.apache.flink</groupId>
       <artifactId>flink-shaded-asm-9</artifactId>
-      <version>9.5-17.0</version>
+      <version>9.9.1-21.0</version>
       <exclusions>
         <exclusion>
           <groupId>*</groupId>
@@ -326,7 +329,7 @@
     <dependency>
       <groupId>org.apache.flink</groupId>
       <artifactId>flink-sql-avro-confluent-registry</artifactId>
-      <version>1.20.0</version>
+      <version>${flink.version}</version>
       <exclusions>
         <exclusion>
           <groupId>*</groupId>

@@ -1,6 +1,7 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- The schema registry of the tests, Apicurio's, which also speaks the protocol of Confluent's; test/setup/install
-     unpacks it to build/registry (146 MB). -->
+     unpacks it to build/registry (146 MB). formats/lost_schemas.pl needs version 2, which gives a deleted schema a new
+     id when it is registered again. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>transactional_kafka</groupId>
