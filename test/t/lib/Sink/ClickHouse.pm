@@ -32,7 +32,7 @@ sub start
 	local $ENV{PYTHONPATH} = "$ENV{TK_SINKS}/clickhouse";
 
 	@$self{qw(story input output)} = ($story, '', '');
-	$self->{run} = IPC::Run::start([ 'python3.15', $program, "$story->{folder}/clickhouse" ],
+	$self->{run} = IPC::Run::start([ 'python3.14', $program, "$story->{folder}/clickhouse" ],
 		'<', \$self->{input}, '>', \$self->{output}, '2>>', "$PostgreSQL::Test::Utils::log_path/clickhouse_engine.log");
 	$self->run_sql($story->read_recipe('tables.sql'));
 	return;
