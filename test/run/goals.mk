@@ -134,6 +134,7 @@ stored-records:
 	@test/run/releases store $(VERSIONS)
 
 schema:
+	@test/setup/install
 	@docker/generate_schema.py
 	@docker/generate_command_page.py
 
