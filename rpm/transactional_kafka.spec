@@ -54,7 +54,7 @@ cp --parents src/README src/*/README documents
 %{pginstdir}/share/extension/%{sname}--*.sql
 
 %changelog
-* Tue Jan 05 2027 transactional_kafka developers <developers@transactional-kafka.invalid> - 2.0.0-1
+* Fri Jan 08 2027 transactional_kafka developers <developers@transactional-kafka.invalid> - 2.0.0-1
 - Version 2.0 of the extension.
 
 * Mon Jan 04 2027 transactional_kafka developers <developers@transactional-kafka.invalid> - 1.8.0-1
