@@ -220,11 +220,25 @@ find_next_step(const TkVerifyRequest *request)
 	return d != NULL && OidIsValid(request->table) ? tk_find_hint_of_stale_keys(d, request->table) : NULL;
 }
 
+/* Returns the tables that the summary counts.  No outbox can be compared, so it counts only if the call names it. */
+static List *
+list_counted_tables(const TkVerifyRequest *request)
+{
+	const TkDefinition *d = tk_definition_by_id(request->pipeline_id);
+	List	   *tables = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_find_rows("verification", TK_CELLS(TK_OF_PIPELINE(request->pipeline_id))))
+		tables = lappend_oid(tables, DatumGetObjectId(tk_get_value(lfirst(lc), "table")));
+	return d == NULL || OidIsValid(request->table) ? tables : tk_without_outboxes(d, tables);
+}
+
 static void
 report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz since)
 {
 	static TkStatement summary = {
-		"SELECT count(*), count(*) FILTER (WHERE result = 'equal'), coalesce(sum(matching), 0)::bigint, "
+		"SELECT count(*) FILTER (WHERE \"table\" = ANY ($4)), count(*) FILTER (WHERE result = 'equal'), "
+		"coalesce(sum(matching), 0)::bigint, "
 		"coalesce(sum(missing + different), 0)::bigint, coalesce(sum(stale), 0)::bigint, coalesce(sum(repaired), 0)::bigint, "
 		"coalesce(sum(deleted), 0)::bigint, min(reason) FILTER (WHERE result = 'no verdict'), "
 		"array_to_string((array_agg(format('%s: %s', \"table\"::regclass, concat_ws('; ', "
@@ -238,9 +252,11 @@ report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz
 		"FILTER (WHERE result <> 'equal' OR reason IS NOT NULL OR foreign_records + damaged_records > 0))"
 		"[1:" CppAsString2(NAMED_MAX) "], E'\\n'), count(*) FILTER (WHERE result = 'expired') "
 		"FROM kafka.verification WHERE pipeline_id = $1 AND started_at >= $2 AND $3 IN (0, \"table\")",
-		3, {INT4OID, TIMESTAMPTZOID, OIDOID}, NULL
+		4, {INT4OID, TIMESTAMPTZOID, OIDOID, OIDARRAYOID}, NULL
 	};
-	Datum		values[] = {Int32GetDatum(request->pipeline_id), TimestampTzGetDatum(since), ObjectIdGetDatum(request->table)};
+	Datum		values[4] = {
+		Int32GetDatum(request->pipeline_id), TimestampTzGetDatum(since), ObjectIdGetDatum(request->table)
+	};
 	Privileged	saved;
 	int64		tables;
 	char	   *details;
@@ -253,6 +269,7 @@ report_summary(const char *pipeline, const TkVerifyRequest *request, TimestampTz
 	next_step = find_next_step(request);
 	if (OidIsValid(of_original = find_table_of_original(request)))
 		move = tk_propose_leaving_original(tk_definition_by_id(request->pipeline_id), of_original);
+	values[3] = tk_make_oid_array(list_counted_tables(request));
 	(void) tk_execute(&summary, values, NULL, false);
 	tk_end_privileged(&saved);
 	if (request->repair && OidIsValid(request->table) && get_text(8) != NULL)
