@@ -176,6 +176,20 @@ tk_copies_has(Oid relid)
 	return entry->table->last_row != 0 && (!is_done(entry->table) || tk_wal_position() <= entry->table->horizon);
 }
 
+bool
+tk_copies_has_any(void)
+{
+	return pending != NULL;
+}
+
+bool
+tk_copies_has_unread(Oid relid)
+{
+	const TkCopiedTable *table = find_table(relid);
+
+	return tk_copies_has(relid) && (table == NULL || !is_done(table));
+}
+
 void
 tk_copies_await(Oid relid)
 {

@@ -59,6 +59,12 @@ extern void tk_copies_await(Oid relid);
  */
 extern bool tk_copies_has(Oid relid);
 
+/* Is the snapshot of any table unfinished, or still to begin? */
+extern bool tk_copies_has_any(void);
+
+/* Does the table have rows that no chunk has read yet? */
+extern bool tk_copies_has_unread(Oid relid);
+
 /*
  * Something of the table could not be sent, so its copy has to begin, or begin again.  False: that is known already.
  * The second function returns these tables, and forgets them.

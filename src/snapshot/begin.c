@@ -17,6 +17,7 @@
 #include "decode/wal_source.h"
 #include "emit/repetition.h"
 #include "own_catalog/oids.h"
+#include "own_catalog/relatives.h"
 #include "own_catalog/relay_copies.h"
 #include "pipelines/supplied.h"
 #include "protocol/append.h"
@@ -189,16 +190,69 @@ begin_snapshot(TkSnapshot *snapshot, int64 *number)
 		tk_count_repetition(tk_qualified_name(snapshot->table), tk_repetition_name(snapshot->repetition));
 }
 
+List *
+tk_list_outboxes(void)
+{
+	List	   *tables = NIL;
+	const ListCell *lc;
+
+	foreach(lc, tk_pipeline->tables)
+	{
+		const TkTableEntry *entry = (const TkTableEntry *) lfirst(lc);
+
+		if (entry->outbox)
+			tables = lappend_oid(tables, entry->relid);
+	}
+	tables = tk_tables_below(tables);
+	return tk_oids_not_in_set(tables, tk_without_outboxes(tk_pipeline->definition, tables));
+}
+
+/*
+ * Returns the unfinished snapshots in the order in which they begin.  Those of outboxes come first, because an event is
+ * lost if the outbox's clean-up deletes its row before the snapshot gets there.
+ */
+static List *
+list_outboxes_first(void)
+{
+	List	   *outboxes = tk_list_outboxes();
+	List	   *first = NIL;
+	List	   *others = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_load_unfinished_snapshots(tk_pipeline->definition))
+	{
+		List	  **part = tk_oid_set_has(outboxes, ((TkSnapshot *) lfirst(lc))->table) ? &first : &others;
+
+		*part = lappend(*part, lfirst(lc));
+	}
+	return list_concat(first, others);
+}
+
 void
 tk_begin_prepared_snapshots(void)
 {
 	int64		number = tk_find_snapshot_number();
 	ListCell   *lc;
 
-	foreach(lc, tk_load_unfinished_snapshots(tk_pipeline->definition))
+	foreach(lc, list_outboxes_first())
 	{
 		if (((TkSnapshot *) lfirst(lc))->bounds.joined == 0)
 			begin_snapshot(lfirst(lc), &number);
+	}
+}
+
+void
+tk_begin_before_gate(const List *outboxes)
+{
+	int64		number = tk_find_snapshot_number();
+	const ListCell *lc;
+
+	foreach(lc, outboxes)
+	{
+		TkSnapshot *snapshot = tk_load_snapshot(tk_pipeline->definition, lfirst_oid(lc));
+
+		if (snapshot->repetition == TK_REPEAT_NONE)
+			begin_snapshot(snapshot, &number);
 	}
 }
 
@@ -294,7 +348,7 @@ tk_begin_due_snapshots(void)
 	int64		number = tk_find_snapshot_number();
 	ListCell   *lc;
 
-	foreach(lc, tk_load_unfinished_snapshots(tk_pipeline->definition))
+	foreach(lc, list_outboxes_first())
 	{
 		TkSnapshot *snapshot = (TkSnapshot *) lfirst(lc);
 

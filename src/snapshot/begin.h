@@ -28,6 +28,15 @@ extern int64 tk_find_snapshot_number(void);
  */
 extern void tk_begin_prepared_snapshots(void);
 
+/*
+ * Begins the snapshots of these outboxes, if they have their sets, and these have no event that the stream sends.  Such
+ * a snapshot needs no gate, because an event has no older version.
+ */
+extern void tk_begin_before_gate(const List *outboxes);
+
+/* Returns the set of tables and partitions whose rows are events.  Needs a transaction, but not the lock. */
+extern List *tk_list_outboxes(void);
+
 /* Remembers which of these (TkSnapshot) are waiting, so that the next two functions needn't read the catalog. */
 extern void tk_note_waiting_snapshots(const List *snapshots);
 extern bool tk_has_waiting_snapshots(void);

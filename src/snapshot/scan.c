@@ -279,21 +279,12 @@ follow_supply(TkCopiedTable *table, long *timeout)
 }
 
 bool
-tk_scan_tables(long *timeout)
+tk_scan_current_table(long *timeout)
 {
-	TkCopiedTable *table;
+	TkCopiedTable *table = tk_copies_current();
 	TkCopyWait	wait;
 	TkChunkResult result;
 
-	/*
-	 * A copy leaves to the stream all transactions behind the reader.  But a reader that waits for standbys may
-	 * stand before the start position, and the stream skips the transactions in between.
-	 */
-	if (!tk_wal_has_reached_start())
-		return false;
-	tk_snapshot_serve(timeout);
-	tk_tell_snapshot_ends();
-	table = tk_copies_current();
 	if (table == NULL || table->repeat)
 		return false;
 	if (tk_has_later_snapshot(table->relid))
@@ -343,4 +334,18 @@ tk_scan_tables(long *timeout)
 	}
 	report_wait(TK_COPY_WAITS_NOT);
 	return true;
+}
+
+bool
+tk_scan_tables(long *timeout)
+{
+	/*
+	 * A copy leaves to the stream all transactions behind the reader.  But a reader that waits for standbys may
+	 * stand before the start position, and the stream skips the transactions in between.
+	 */
+	if (!tk_wal_has_reached_start())
+		return false;
+	tk_snapshot_serve(timeout);
+	tk_tell_snapshot_ends();
+	return tk_scan_current_table(timeout);
 }

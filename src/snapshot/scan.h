@@ -13,4 +13,7 @@
  */
 extern bool tk_scan_tables(long *timeout);
 
+/* The same, but no snapshot begins or is finished.  The reader must have reached the start position. */
+extern bool tk_scan_current_table(long *timeout);
+
 #endif							/* TK_SCAN_H */

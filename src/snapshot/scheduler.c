@@ -407,6 +407,20 @@ is_close_to_end(void)
 	return GetXLogInsertRecPtr() - tk_wal_position() <= CLOSE_WAL_MAX;
 }
 
+/* Commits the transaction that may have begun snapshots, and then loads them.  Returns "locked". */
+static bool
+commit_beginnings(bool locked)
+{
+	commit_transaction();
+	if (!locked)
+		return false;
+	TK_FAILPOINT(SNAPSHOT_BEGUN);
+	tk_transaction_begin();
+	load_tables();
+	commit_transaction();
+	return true;
+}
+
 /* Begins the snapshots whose time has come.  False: some have to be tried again. */
 static bool
 begin_tables(void)
@@ -425,14 +439,24 @@ begin_tables(void)
 	locked = lock_definition();
 	if (locked)
 		tk_begin_due_snapshots();
-	commit_transaction();
-	if (!locked)
-		return false;
-	TK_FAILPOINT(SNAPSHOT_BEGUN);
+	return commit_beginnings(locked) && !tk_has_waiting_snapshots();
+}
+
+bool
+tk_snapshot_begin_early(const List *outboxes)
+{
+	bool		locked;
+	const ListCell *lc;
+
 	tk_transaction_begin();
-	load_tables();
-	commit_transaction();
-	return !tk_has_waiting_snapshots();
+	locked = lock_definition();
+	if (locked)
+	{
+		foreach(lc, outboxes)
+			tk_hold_back_at_gate(tk_carry_out_requests(tk_pipeline->definition, lfirst_oid(lc)));
+		tk_begin_before_gate(outboxes);
+	}
+	return commit_beginnings(locked);
 }
 
 /* An outbox that was empty when it joined has only rows whose events the stream sends, whatever file has them now. */

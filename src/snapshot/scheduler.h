@@ -52,6 +52,9 @@ extern void tk_snapshot_serve(long *timeout);
  */
 extern void tk_snapshot_note_repeated(void);
 
+/* Begins these outboxes' snapshots ahead of the reader, as far as that is safe.  False: it has to be tried again. */
+extern bool tk_snapshot_begin_early(const List *outboxes);
+
 /* All rows of the table are in the open checkpoint, or in earlier ones. */
 extern void tk_snapshot_finished(const TkCopiedTable *table);
 

@@ -51,6 +51,7 @@
 #include "review/upgrade_gap.h"
 #include "slots/slot.h"
 #include "snapshot/event_log.h"
+#include "snapshot/lead.h"
 #include "snapshot/scan.h"
 #include "snapshot/scheduler.h"
 #include "worker/awaited_topics.h"
@@ -345,6 +346,13 @@ watch_amid_backlog(void)
 bool
 tk_read_wal(uint64_t limit)
 {
+	if (unlikely(tk_has_lead()))
+	{
+		tk_follow_table_edits();
+		tk_advance_lead();
+		store_notes();
+		return true;
+	}
 	switch (tk_wal_next(limit))
 	{
 		case TK_WAL_RECORD:

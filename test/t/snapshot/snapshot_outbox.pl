@@ -52,36 +52,63 @@ query($node, q(INSERT INTO once_example (id, payload) VALUES (1, '1')));
 set_failpoint($node, '');
 has_events('once_example', [1], 'an event that is inserted right after set_table()');
 
-# Lets a pipeline send the first blocks of an outbox with 200 events.
-sub begin_snapshot
+sub hold_new_pipeline
 {
-	my ($name) = @_;
+	my ($failpoint, $name) = @_;
 
-	create_outbox($name, 200);
-	hold('snapshot-chunk:wait@1',
+	hold($failpoint,
 		sub { create_pipeline($node, $name, tables => [$name], options => { tables => { $name => { route => 'outbox' } } }) });
 	return;
 }
 
-begin_snapshot('once_updated');
-query($node, <<'SQL');
-INSERT INTO once_updated (id, payload) VALUES (201, '201');
-UPDATE once_updated SET done = 1 WHERE id % 2 = 1;
-UPDATE once_updated SET done = 2 WHERE id % 3 = 0;
-DELETE FROM once_updated WHERE id = 199;
+# Both let a pipeline send the first blocks of an outbox. Then the other blocks come before the stream, or beside it.
+sub begin_before_stream
+{
+	my ($name) = @_;
+
+	hold_new_pipeline('snapshot-chunk:wait@1', $name);
+	return;
+}
+
+sub begin_beside_stream
+{
+	my ($name) = @_;
+	my $session = $node->background_psql('postgres');
+
+	hold_new_pipeline('reading-wal:wait', $name);
+	$session->query_safe("BEGIN; LOCK TABLE $name");
+	set_failpoint($node, 'snapshot-chunk:wait@1');
+	wait_until { logged($node, qr/may send new events of outbox public\.$name before/) } 'the stream to go on';
+	hold('snapshot-chunk:wait@1', sub { $session->quit });
+	return;
+}
+
+foreach my $case ([ once_updated => \&begin_beside_stream ], [ once_led => \&begin_before_stream ])
+{
+	my ($name, $begin_snapshot) = @$case;
+
+	create_outbox($name, 200);
+	$begin_snapshot->($name);
+	query($node, <<"SQL");
+INSERT INTO $name (id, payload) VALUES (201, '201');
+UPDATE $name SET done = 1 WHERE id % 2 = 1;
+UPDATE $name SET done = 2 WHERE id % 3 = 0;
+DELETE FROM $name WHERE id = 199;
 SQL
-set_failpoint($node, '');
-has_events('once_updated', [ 1 .. 201 ], 'rows that are updated before and after their turn');
-is(query($node, 'SELECT count(*) FROM kafka.sent_event'), 0, '... and their ids are forgotten at the end');
-query($node, 'UPDATE once_updated SET done = 3');
-has_events('once_updated', [ 1 .. 201 ], 'later updates send nothing');
+	set_failpoint($node, '');
+	has_events($name, [ 1 .. 201 ], "$name: rows that are updated before and after their turn");
+	is(query($node, 'SELECT count(*) FROM kafka.sent_event'), 0, "$name: the events' ids are forgotten at the end");
+	query($node, "UPDATE $name SET done = 3");
+	has_events($name, [ 1 .. 201 ], "$name: later updates send nothing");
+}
 
 # The new process must know which events Kafka has, and which were only about to be committed.
 foreach my $step ('after-prepare-commit', 'after-kafka-commit')
 {
 	my $name = 'once_' . $step =~ tr/-/_/r;
 
-	begin_snapshot($name);
+	create_outbox($name, 200);
+	begin_beside_stream($name);
 	query($node, "INSERT INTO $name (id, payload) VALUES (201, '201'); UPDATE $name SET done = 1 WHERE id > 190");
 	hold("$step:wait", sub { });
 	query($node, "UPDATE $name SET done = 2 WHERE id % 2 = 1");
@@ -91,7 +118,8 @@ foreach my $step ('after-prepare-commit', 'after-kafka-commit')
 	has_events($name, [ 1 .. 201 ], "a crash at $step");
 }
 
-begin_snapshot('once_rewritten');
+create_outbox('once_rewritten', 200);
+begin_beside_stream('once_rewritten');
 query($node, 'ALTER TABLE once_rewritten ALTER done TYPE bigint');
 set_failpoint($node, '');
 has_events('once_rewritten', [ 1 .. 200 ], 'an outbox that is rewritten during its snapshot');
@@ -108,10 +136,7 @@ sub create_keyless
 }
 
 create_keyless('once_keyless');
-hold('snapshot-chunk:wait@1', sub {
-	create_pipeline($node, 'once_keyless', tables => ['once_keyless'],
-		options => { tables => { once_keyless => { route => 'outbox' } } });
-});
+begin_beside_stream('once_keyless');
 query($node, <<'SQL');
 INSERT INTO once_keyless (id, payload) VALUES (201, '201');
 UPDATE once_keyless SET done = 1 WHERE id % 2 = 1;

@@ -1,0 +1,163 @@
+/*
+ * lead.c
+ *	  Lets the snapshot of an outbox go before the stream, so that existing events come before newer ones.
+ *
+ * A table's snapshot may come after newer changes, because it leaves out the rows that these have replaced.  But a new
+ * event replaces no older one: OrderPaid must not overtake the OrderPlaced that the outbox had when it joined.  So the
+ * reader stands still while the outbox's first snapshot is read.  This time is the "lead".
+ *
+ * The three rules of README hold for a chunk that is ahead of the reader, as they do behind a lagging standby.  By rule
+ * 3 no checkpoint ends during a lead.  So a crash leaves none of the events in Kafka, and the next start leads again.
+ *
+ * The changes of all other tables wait too, so a lead has limits.  At a limit the snapshot goes on beside the stream.
+ */
+#include "postgres.h"
+
+#include "utils/memutils.h"
+
+#include "base/clock.h"
+#include "base/failpoint.h"
+#include "decode/copies.h"
+#include "decode/wal_source.h"
+#include "own_catalog/oids.h"
+#include "own_catalog/relay_copies.h"
+#include "protocol/closing.h"
+#include "protocol/control.h"
+#include "protocol/pipeline.h"
+#include "protocol/repair_requests.h"
+#include "registry/registry.h"
+#include "snapshot/begin.h"
+#include "snapshot/lead.h"
+#include "snapshot/scan.h"
+#include "snapshot/scheduler.h"
+
+/* The longest lead, and the longest wait for a session's lock during a lead */
+#define LEAD_MS TK_PAUSE(30000)
+#define LOCK_PATIENCE_MS TK_PAUSE(2000)
+
+#define RETRY_MS 20
+
+typedef struct Lead
+{
+	List	   *outboxes;		/* a set of OIDs; NIL: there is no lead */
+	bool		has_begun;		/* those of their snapshots that can begin early have begun */
+	int64		ends_us;
+	int64		patience_ends_us;	/* 0: no lock is in the way */
+} Lead;
+
+/* The lists are in TopMemoryContext. */
+static Lead lead;
+static List *former_outboxes = NIL; /* the set of outboxes that have had their lead in this process */
+
+/* A relay brings its copies' rows through the WAL, so a reader that stands still would never get them. */
+static bool
+needs_lead(Oid relid)
+{
+	const TkCopiedTable *current = tk_copies_current();
+	bool		has_sent_rows = current != NULL && current->relid == relid &&
+	!tk_may_postpone_snapshot(current->number, &tk_current_checkpoint->copied);
+
+	return tk_copies_has(relid) && !has_sent_rows && !tk_oid_set_has(former_outboxes, relid) && !tk_is_relay_copy(relid);
+}
+
+static void
+begin_lead(void)
+{
+	List	   *outboxes;
+
+	tk_transaction_begin();
+	outboxes = tk_filter_oids(tk_list_outboxes(), needs_lead);
+	MemoryContextSwitchTo(TopMemoryContext);
+	lead.outboxes = list_copy(outboxes);
+	former_outboxes = tk_make_oid_set(list_concat(former_outboxes, outboxes));
+	tk_transaction_commit();
+	MemoryContextSwitchTo(tk_pipeline->context);
+	lead.ends_us = tk_deadline_in(Min(LEAD_MS, tk_pipeline->transaction_timeout / 4));
+}
+
+bool
+tk_has_lead(void)
+{
+	static int64 known_lists = 0;
+
+	if (likely(lead.outboxes == NIL && known_lists == tk_copies_count_lists()))
+		return false;
+	if (!tk_wal_has_reached_start() || tk_is_held())
+		return false;
+	if (lead.outboxes == NIL && tk_copies_has_any())
+		begin_lead();
+	known_lists = tk_copies_count_lists();
+	return lead.outboxes != NIL;
+}
+
+/* Ends the lead, and logs the reason for each outbox that still has rows to send. */
+static void
+end_lead(const char *reason)
+{
+	ListCell   *lc;
+
+	tk_transaction_begin();
+	foreach(lc, tk_filter_oids(lead.outboxes, tk_copies_has_unread))
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" may send new events of outbox %s before existing ones: %s",
+						NameStr(tk_pipeline->entry->name), tk_qualified_name(lfirst_oid(lc)), reason)));
+	tk_transaction_commit();
+	MemoryContextSwitchTo(tk_pipeline->context);
+	list_free(lead.outboxes);
+	memset(&lead, 0, sizeof(lead));
+}
+
+/* Returns why the lead can't go on, or NULL.  "wait" is what has kept this step from reading a chunk. */
+static const char *
+find_obstacle(TkCopyWait wait)
+{
+	const TkCopiedTable *current = tk_copies_current();
+	bool		is_behind_others = lead.has_begun && current != NULL && !tk_oid_set_has(lead.outboxes, current->relid);
+
+	/* The scheduler postpones a locked outbox after about the same time. */
+	if (wait == TK_COPY_WAITS_LOCK && (is_behind_others || tk_ms_until(lead.patience_ends_us) == 0))
+		return "a session holds a lock";
+	if (is_behind_others)
+		return "another table's snapshot comes first";
+	if (lead.has_begun && (current == NULL || current->overlaps_stream || current->repeat))
+		return "its snapshot must wait for the stream";
+	if (wait == TK_COPY_WAITS_STANDBY)
+		return "too much WAL is waiting";
+	return tk_ms_until(lead.ends_us) == 0 ? "its snapshot takes too long" : NULL;
+}
+
+/* Begins the snapshots or reads a chunk.  Otherwise returns false, with the cause and the time for another try. */
+static bool
+take_step(TkCopyWait *wait, long *timeout)
+{
+	if (!lead.has_begun)
+	{
+		lead.has_begun = tk_snapshot_begin_early(lead.outboxes);
+		*wait = lead.has_begun ? TK_COPY_WAITS_NOT : TK_COPY_WAITS_LOCK;
+		return lead.has_begun;
+	}
+	if (tk_scan_current_table(timeout))
+		return true;
+	*wait = (TkCopyWait) pg_atomic_read_u32(&tk_pipeline->entry->copy_waits);
+	return false;
+}
+
+void
+tk_advance_lead(void)
+{
+	long		timeout = RETRY_MS;
+	TkCopyWait	wait = TK_COPY_WAITS_NOT;
+	bool		has_advanced = take_step(&wait, &timeout);
+	const char *obstacle;
+
+	if (wait != TK_COPY_WAITS_LOCK)
+		lead.patience_ends_us = 0;
+	else if (lead.patience_ends_us == 0)
+		lead.patience_ends_us = tk_deadline_in(LOCK_PATIENCE_MS);
+	obstacle = find_obstacle(wait);
+	if (obstacle != NULL)
+		end_lead(obstacle);
+	else if (!has_advanced)
+		tk_sleep_briefly(timeout);
+	tk_poll_producers();
+}
