@@ -8,6 +8,9 @@ use Test::More;
 use TransactionalKafka;
 use Records;
 
+# The test lists the records of changes. A repair after a migration would add rows at any moment.
+use_options(auto_repair => 'off');
+
 $ENV{PGCLIENTENCODING} = 'UTF8';
 my $node = new_node('main');
 my $schema_publications = $node->pg_version >= 15;

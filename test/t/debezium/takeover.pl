@@ -213,8 +213,9 @@ SQL
 };
 
 subtest 'crashes before the first checkpoint, and a restore' => sub {
-	my %options = (%orders, start_offset => $row5, tables => { orders => { mask => { card => { replace => 'x' } },
-		columns => [qw(id card)] } });
+	# After each RENAME, an automatic repair would send the rows again at some moment.
+	my %options = (%orders, start_offset => $row5, auto_repair => 'off',
+		tables => { orders => { mask => { card => { replace => 'x' } }, columns => [qw(id card)] } });
 
 	set_failpoint($node, 'after-slot-create:kill');
 	$node->psql('postgres', takeover_call('to_crash', %options));

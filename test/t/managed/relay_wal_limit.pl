@@ -146,8 +146,10 @@ $relay = new_relay('successor');
 create_relay($relay, 'wl', $source, $options);
 query($relay, $create);
 catch_up($relay);
-like(query($relay, q(SELECT reason FROM kafka.warnings WHERE kind = 'skipped')),
-	qr/^table public.t .* no longer has transactions that Kafka may lack/, 'a successor warns of the gap');
+
+# The automatic repair may have removed the warning from the view by now.
+is(logged($relay, qr/WARNING:  pipeline "wl": table public.t .* no longer has transactions that Kafka may lack/), 1,
+	'a successor warns of the gap');
 my @records = consume('wl.public.t');
 is_deeply([ values_of('after.n', @records) ], [ 0 .. $sent, $version ], 'the successor sends what the slot has');
 is(scalar(grep { $_->{payload} =~ /secret/ } @records), 0, 'the successor hides the renamed column');

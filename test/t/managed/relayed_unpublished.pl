@@ -6,6 +6,9 @@ use ManagedSource;
 use Test::More;
 use TransactionalKafka;
 
+# The test asserts warnings that an automatic repair would remove.
+use_options(auto_repair => 'off');
+
 my $source  = new_source('source');
 my $relay   = new_relay('relay');
 my $columns = '(id int PRIMARY KEY, v int)';

@@ -10,8 +10,10 @@ use TransactionalKafka;
 my $node = new_node('main');
 create_server($node);
 query($node, 'CREATE TABLE prod_t (id int PRIMARY KEY); CREATE TABLE prod_src (id int PRIMARY KEY)');
+
+# After each change of the envelope, an automatic repair would send the earlier rows again at some moment.
 create_pipeline($node, 'prod', tables => ['prod_t'],
-	options => { envelope => 'plain', topic_partitions => 1, checkpoint_interval => '5ms' });
+	options => { envelope => 'plain', topic_partitions => 1, checkpoint_interval => '5ms', auto_repair => 'off' });
 query($node, q(SELECT kafka.set_table('prod', 'prod_t', '{"topic": "prod_stream"}')));
 settle($node, 'prod');
 

@@ -9,6 +9,9 @@ use Test::More;
 use TransactionalKafka;
 use Records qw(new_records);
 
+# The test lists the records of changes. A repair after ALTER TYPE would add rows at any moment.
+use_options(auto_repair => 'off');
+
 $ENV{PGCLIENTENCODING} = 'UTF8';
 my $node = new_node('main');
 create_server($node);

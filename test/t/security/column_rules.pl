@@ -395,6 +395,7 @@ subtest "a mask is taken off before its table's snapshot has ended" => sub {
 	settle($node, 'ruled_direct', database => 'direct');
 	is_deeply({ map { @{ value($_) }{qw(id note)} } consume('ruled_direct.public.masked') }, { 1 => 'old', 2 => 'new' },
 		'the values arrive');
+	in_both(q(SELECT kafka.alter_pipeline(%p, '{"auto_repair": "off"}')));
 };
 
 subtest 'a hidden key whose warning is ignored' => sub {

@@ -6,6 +6,9 @@ use AutoRepair;
 use Test::More;
 use TransactionalKafka;
 
+# The test makes its repair by hand.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main', "client_min_messages = error\n");
 
 create_server($node);
