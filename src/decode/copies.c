@@ -44,8 +44,8 @@ find_pending(Oid relid)
 	return pending != NULL ? hash_search(pending, &relid, HASH_FIND, NULL) : NULL;
 }
 
-static TkCopiedTable *
-find_table(Oid relid)
+TkCopiedTable *
+tk_copies_find(Oid relid)
 {
 	const Pending *entry = find_pending(relid);
 
@@ -79,7 +79,7 @@ tk_copies_set(List *list)
 	foreach(lc, list)
 	{
 		TkCopiedTable *table = (TkCopiedTable *) lfirst(lc);
-		const TkCopiedTable *before = find_table(table->relid);
+		const TkCopiedTable *before = tk_copies_find(table->relid);
 
 		if (before == NULL || before->number != table->number)
 			continue;
@@ -131,7 +131,7 @@ tk_copies_current(void)
 TkCopiedTable *
 tk_copies_begin_supply(Oid relid)
 {
-	TkCopiedTable *table = find_table(relid);
+	TkCopiedTable *table = tk_copies_find(relid);
 
 	supplied = table != NULL && !is_done(table) ? table : NULL;
 	return supplied;
@@ -185,7 +185,7 @@ tk_copies_has_any(void)
 bool
 tk_copies_has_unread(Oid relid)
 {
-	const TkCopiedTable *table = find_table(relid);
+	const TkCopiedTable *table = tk_copies_find(relid);
 
 	return tk_copies_has(relid) && (table == NULL || !is_done(table));
 }
@@ -199,7 +199,7 @@ tk_copies_await(Oid relid)
 bool
 tk_copies_repeat(Oid relid)
 {
-	TkCopiedTable *table = find_table(relid);
+	TkCopiedTable *table = tk_copies_find(relid);
 	MemoryContext caller;
 
 	if (list_member_oid(repeated, relid))

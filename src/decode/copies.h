@@ -35,6 +35,9 @@ extern void tk_copies_set(List *tables);
 /* Returns how often it was replaced. */
 extern int64 tk_copies_count_lists(void);
 
+/* Returns a table of that list; NULL if its snapshot has not begun. */
+extern TkCopiedTable *tk_copies_find(Oid relid);
+
 /* Returns the table whose turn it is; NULL if there is none. */
 extern TkCopiedTable *tk_copies_current(void);
 

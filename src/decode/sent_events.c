@@ -111,6 +111,12 @@ find_outbox(Oid relid, bool create)
 	return outbox;
 }
 
+bool
+tk_has_sent_events(Oid relid)
+{
+	return find_outbox(relid, false) != NULL;
+}
+
 static void
 hash_value(Form_pg_attribute column, Datum value, uint64 hashes[2])
 {

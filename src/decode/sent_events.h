@@ -29,6 +29,9 @@ typedef struct TkEventBatch
 extern bool tk_skip_sent_event(const TkTable *table, const TkTuples *tuples);
 extern void tk_note_sent_event(const TkTable *table, const TkTuples *tuples);
 
+/* Has the stream or the snapshot sent an event of this outbox since its snapshot was asked for? */
+extern bool tk_has_sent_events(Oid relid);
+
 /* Returns the oldest batch of this checkpoint or an earlier one, or NULL.  The second function frees that batch. */
 extern const TkEventBatch *tk_find_event_batch(int64 checkpoint);
 extern void tk_drop_event_batch(void);

@@ -241,10 +241,30 @@ tk_begin_prepared_snapshots(void)
 	}
 }
 
+/* Gives new numbers to the snapshots of ordinary tables that have begun, but have sent no row yet. */
+static void
+postpone_tables(int64 number)
+{
+	const TkCopied *copied = &tk_current_checkpoint->copied;
+	List	   *outboxes = tk_list_outboxes();
+	ListCell   *lc;
+
+	foreach(lc, tk_load_unfinished_snapshots(tk_pipeline->definition))
+	{
+		TkSnapshot *snapshot = (TkSnapshot *) lfirst(lc);
+		TkSnapshotEvent event = {.kind = TK_ON_POSTPONE,.number = number};
+
+		if (snapshot->number >= copied->number && tk_may_postpone_snapshot(snapshot->number, copied) &&
+			!tk_oid_set_has(outboxes, snapshot->table) && tk_change_snapshot(tk_pipeline->definition, snapshot, &event))
+			number++;
+	}
+}
+
 void
 tk_begin_before_gate(const List *outboxes)
 {
-	int64		number = tk_find_snapshot_number();
+	int64		first = tk_find_snapshot_number();
+	int64		number = first;
 	const ListCell *lc;
 
 	foreach(lc, outboxes)
@@ -254,6 +274,8 @@ tk_begin_before_gate(const List *outboxes)
 		if (snapshot->repetition == TK_REPEAT_NONE)
 			begin_snapshot(snapshot, &number);
 	}
+	if (number > first)
+		postpone_tables(number);
 }
 
 void

@@ -30,7 +30,8 @@ extern void tk_begin_prepared_snapshots(void);
 
 /*
  * Begins the snapshots of these outboxes, if they have their sets, and these have no event that the stream sends.  Such
- * a snapshot needs no gate, because an event has no older version.
+ * a snapshot needs no gate, because an event has no older version.  Ordinary tables of which Kafka has no
+ * row yet are postponed.
  */
 extern void tk_begin_before_gate(const List *outboxes);
 

@@ -4,7 +4,8 @@
  *
  * A table's snapshot may come after newer changes, because it leaves out the rows that these have replaced.  But a new
  * event replaces no older one: OrderPaid must not overtake the OrderPlaced that the outbox had when it joined.  So the
- * reader stands still while the outbox's first snapshot is read.  This time is the "lead".
+ * reader stands still while the outbox's first snapshot is read.  This time is the "lead".  Kafka has only one
+ * position, so if another table's snapshot is under way, the lead reads the rest of that table first.
  *
  * The three rules of README hold for a chunk that is ahead of the reader, as they do behind a lagging standby.  By rule
  * 3 no checkpoint ends during a lead.  So a crash leaves none of the events in Kafka, and the next start leads again.
@@ -18,6 +19,7 @@
 #include "base/clock.h"
 #include "base/failpoint.h"
 #include "decode/copies.h"
+#include "decode/sent_events.h"
 #include "decode/wal_source.h"
 #include "own_catalog/oids.h"
 #include "own_catalog/relay_copies.h"
@@ -35,6 +37,9 @@
 #define LEAD_MS TK_PAUSE(30000)
 #define LOCK_PATIENCE_MS TK_PAUSE(2000)
 
+/* A lead doesn't wait in vain for a table that has more than 1 GB left. */
+#define LEAD_BLOCKS (1024 * 1024 * 1024 / BLCKSZ)
+
 #define RETRY_MS 20
 
 typedef struct Lead
@@ -49,15 +54,15 @@ typedef struct Lead
 static Lead lead;
 static List *former_outboxes = NIL; /* the set of outboxes that have had their lead in this process */
 
-/* A relay brings its copies' rows through the WAL, so a reader that stands still would never get them. */
+/*
+ * Once events were sent, a lead comes too late.  A relay brings its copies' rows through the WAL, so a reader that
+ * stands still would never get them.
+ */
 static bool
 needs_lead(Oid relid)
 {
-	const TkCopiedTable *current = tk_copies_current();
-	bool		has_sent_rows = current != NULL && current->relid == relid &&
-	!tk_may_postpone_snapshot(current->number, &tk_current_checkpoint->copied);
-
-	return tk_copies_has(relid) && !has_sent_rows && !tk_oid_set_has(former_outboxes, relid) && !tk_is_relay_copy(relid);
+	return tk_copies_has_unread(relid) && !tk_has_sent_events(relid) && !tk_oid_set_has(former_outboxes, relid) &&
+		!tk_is_relay_copy(relid);
 }
 
 static void
@@ -107,23 +112,36 @@ end_lead(const char *reason)
 	memset(&lead, 0, sizeof(lead));
 }
 
-/* Returns why the lead can't go on, or NULL.  "wait" is what has kept this step from reading a chunk. */
-static const char *
-find_obstacle(TkCopyWait wait)
+/* Can the outbox's remaining rows be read before the stream goes on? */
+static bool
+has_leading_rows(Oid relid)
 {
-	const TkCopiedTable *current = tk_copies_current();
-	bool		is_behind_others = lead.has_begun && current != NULL && !tk_oid_set_has(lead.outboxes, current->relid);
+	const TkCopiedTable *table = tk_copies_find(relid);
 
-	/* The scheduler postpones a locked outbox after about the same time. */
-	if (wait == TK_COPY_WAITS_LOCK && (is_behind_others || tk_ms_until(lead.patience_ends_us) == 0))
+	return tk_copies_has_unread(relid) && table != NULL && !table->overlaps_stream;
+}
+
+/* Has the table of the last chunk more blocks left than a lead can read? */
+static bool
+is_too_much_left(void)
+{
+	TkPipelineEntry *entry = tk_pipeline->entry;
+
+	return OidIsValid(pg_atomic_read_u32(&entry->copied_table)) &&
+		pg_atomic_read_u64(&entry->copied_blocks) > pg_atomic_read_u64(&entry->copied_block) + LEAD_BLOCKS;
+}
+
+/* Returns why the lead ends, or NULL.  "wait" is what has kept this step from reading a chunk. */
+static const char *
+find_end(TkCopyWait wait)
+{
+	if (lead.has_begun && (!tk_any_oid(lead.outboxes, has_leading_rows) || tk_copies_current()->repeat))
+		return "a snapshot must wait for the stream";
+	if (wait == TK_COPY_WAITS_LOCK && tk_ms_until(lead.patience_ends_us) == 0)
 		return "a session holds a lock";
-	if (is_behind_others)
-		return "another table's snapshot comes first";
-	if (lead.has_begun && (current == NULL || current->overlaps_stream || current->repeat))
-		return "its snapshot must wait for the stream";
 	if (wait == TK_COPY_WAITS_STANDBY)
 		return "too much WAL is waiting";
-	return tk_ms_until(lead.ends_us) == 0 ? "its snapshot takes too long" : NULL;
+	return tk_ms_until(lead.ends_us) == 0 || is_too_much_left() ? "a snapshot takes too long" : NULL;
 }
 
 /* Begins the snapshots or reads a chunk.  Otherwise returns false, with the cause and the time for another try. */
@@ -148,15 +166,15 @@ tk_advance_lead(void)
 	long		timeout = RETRY_MS;
 	TkCopyWait	wait = TK_COPY_WAITS_NOT;
 	bool		has_advanced = take_step(&wait, &timeout);
-	const char *obstacle;
+	const char *reason;
 
 	if (wait != TK_COPY_WAITS_LOCK)
 		lead.patience_ends_us = 0;
 	else if (lead.patience_ends_us == 0)
 		lead.patience_ends_us = tk_deadline_in(LOCK_PATIENCE_MS);
-	obstacle = find_obstacle(wait);
-	if (obstacle != NULL)
-		end_lead(obstacle);
+	reason = find_end(wait);
+	if (reason != NULL)
+		end_lead(reason);
 	else if (!has_advanced)
 		tk_sleep_briefly(timeout);
 	tk_poll_producers();

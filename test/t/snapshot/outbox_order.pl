@@ -52,6 +52,14 @@ sub hold
 	return;
 }
 
+sub list_snapshots
+{
+	my ($name) = @_;
+
+	return query($node, qq(SELECT string_agg("table"::regclass::text, ' ' ORDER BY number)
+		FROM kafka.snapshot JOIN kafka.pipeline USING (pipeline_id) WHERE name = '$name'));
+}
+
 # All events have the same key, and so the same partition.
 sub list_events
 {
@@ -66,8 +74,7 @@ query($node, 'CREATE TABLE lead_rows AS SELECT i AS id FROM generate_series(1, 2
 query($node, 'ALTER TABLE lead_rows ADD PRIMARY KEY (id)');
 create_outbox('lead_first');
 hold('snapshot-chunk:wait@1', sub { create_outbox_pipeline('lead_first', 'lead_rows') });
-is(query($node, q(SELECT string_agg("table"::regclass::text, ' ' ORDER BY number) FROM kafka.snapshot)),
-	'lead_first lead_rows', 'the snapshot of an outbox comes before those of other tables');
+is(list_snapshots('lead_first'), 'lead_first lead_rows', "an outbox's snapshot comes before other snapshots");
 add_events('lead_first', $existing + 1, $existing + 1);
 set_failpoint($node, '');
 is_deeply(list_events('lead_first'), [ 1 .. $existing + 1 ], 'a new pipeline sends existing events before a new one');
@@ -92,6 +99,25 @@ query($node, q(CALL kafka.resume('lead_added')));
 settle($node, 'lead_added');
 is_deeply([ map { $_->{payload} } consume('outbox.event.lead_events') ], [ 1 .. $existing + 1 ],
 	'add_table() sends existing events before a new one');
+
+# Kafka has some rows of the first table when the outbox joins, and none of the second.
+query($node, "CREATE TABLE $_ (id int PRIMARY KEY); INSERT INTO $_ TABLE lead_rows") foreach qw(lead_begun lead_later);
+create_outbox('lead_behind');
+query($node, q(ALTER SYSTEM SET transactional_kafka.max_read_rate = '8kB'));
+$node->reload;
+create_pipeline($node, 'lead_behind', tables => [qw(lead_begun lead_later)], settle => 0);
+consume_until('lead_behind.public.lead_begun', 1, settle => 0);
+query($node, q(CALL kafka.pause('lead_behind')));
+query($node, q(SELECT kafka.add_table('lead_behind', 'lead_behind', '{"route": "outbox"}')));
+add_events('lead_behind', $existing + 1, $existing + 1);
+query($node, 'ALTER SYSTEM RESET transactional_kafka.max_read_rate');
+$node->reload;
+query($node, q(CALL kafka.resume('lead_behind')));
+is_deeply(list_events('lead_behind'), [ 1 .. $existing + 1 ], "the order holds during another table's snapshot");
+is(list_snapshots('lead_behind'), 'lead_begun lead_behind lead_later', 'the table that has sent no row gives way');
+is_deeply([ sort { $a <=> $b } values_of('after.id', consume("lead_behind.public.$_")) ], [ 1 .. 20000 ],
+	"each row of $_ comes once")
+  foreach qw(lead_begun lead_later);
 
 # The worker runs on while DDL lets the outbox join.
 create_outbox('lead_moved');
@@ -139,7 +165,7 @@ query($node, q(ALTER SYSTEM SET transactional_kafka.max_read_rate = '8kB'));
 query($node, 'ALTER SYSTEM SET transactional_kafka.test_speedup = 30');
 hold('reading-wal:wait', sub { create_outbox_pipeline('lead_slow', 'lead_slow_rows') });
 set_failpoint($node, '');
-goes_on_beside('lead_slow', 'its snapshot takes too long');
+goes_on_beside('lead_slow', 'a snapshot takes too long');
 query($node, 'ALTER SYSTEM RESET transactional_kafka.max_read_rate');
 $node->reload;
 is_deeply(list_events('lead_slow'), [ 1 .. $existing ], 'the snapshot goes on beside the stream, and repeats no event');

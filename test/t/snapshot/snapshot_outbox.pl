@@ -44,7 +44,7 @@ sub hold
 	return;
 }
 
-# This is the example of doc/produce.md. The snapshot of the empty table is still to come when it gets its route.
+# The snapshot of the empty table is still to come when it gets its route.
 create_outbox('once_example', 0);
 hold('snapshot-chunk:wait', sub { create_pipeline($node, 'once_example', tables => ['once_example']) });
 query($node, q(SELECT kafka.set_table('once_example', 'once_example', '{"route": "outbox", "event_type_header": true}')));
