@@ -23,6 +23,7 @@
 #include "tables/table_topic.h"
 #include "topics/compaction.h"
 #include "topics/left_topics.h"
+#include "warnings/warning_hints.h"
 #include "warnings/warnings.h"
 
 /*
@@ -55,17 +56,28 @@ send_rows_again(const TkSentTable *table)
 	}
 }
 
+/* Returns the warning without its reason.  is_left: the table doesn't have this topic any more. */
+static TkWarning
+describe_old_records(Oid relid, const char *topic, bool is_left)
+{
+	TkWarning	warning = {.kind = TK_WARNING_LATE_MASK,.table = relid,.topic = topic};
+
+	if (is_left)
+	{
+		warning.traits = TK_TRAIT_LEFT_TOPIC;
+		warning.has_whole_hint = true;
+		warning.hint = "No rebuild reaches that topic, so delete it unless another table uses it.";
+	}
+	return warning;
+}
+
 static void
 warn_of_left_topic(const TkSentTable *table, const char *topic, const char *columns)
 {
-	TkWarning	warning = {
-		.kind = TK_WARNING_LATE_MASK,.table = table->relid,.topic = topic,.traits = TK_TRAIT_LEFT_TOPIC,
-		.has_whole_hint = true
-	};
+	TkWarning	warning = describe_old_records(table->relid, topic, true);
 
 	warning.reason = psprintf("former topic \"%s\" of table %s may keep its records from before the mask of %s until "
 							  "you delete that topic", topic, tk_qualified_name(table->relid), columns);
-	warning.hint = "No rebuild reaches that topic, so delete it unless another table uses it.";
 	tk_warn(table->d, &warning);
 }
 
@@ -73,7 +85,7 @@ void
 tk_follow_late_masks(const TkSentTable *table, const char *topic, const List *columns)
 {
 	const TkDefinition *d = table->d;
-	TkWarning	warning = {.kind = TK_WARNING_LATE_MASK,.table = table->relid,.topic = topic};
+	TkWarning	warning = describe_old_records(table->relid, topic, false);
 	List	   *key = tk_parse_table_options(table->entry->options, d->name)->keys;
 	bool		is_left = strcmp(topic, tk_topic_of_table(d, table->relid, table->entry)) != 0;
 	bool		has_new_key = false;
@@ -103,4 +115,24 @@ tk_follow_late_masks(const TkSentTable *table, const char *topic, const List *co
 	tk_note_table_change();
 	if (!is_left && !has_new_key && key != NIL)
 		send_rows_again(table);
+}
+
+/* The row keeps its time, because that tells which records are from before the mask. */
+void
+tk_readdress_late_masks(const TkDefinition *d, Oid former, Oid relid)
+{
+	Datum		table = ObjectIdGetDatum(relid);
+	ListCell   *lc;
+
+	foreach(lc, tk_list_warnings(d, "table", former, TK_WARNING_BIT(TK_WARNING_LATE_MASK)))
+	{
+		const char *topic = tk_get_text(lfirst(lc), "topic");
+		bool		is_left = strcmp(topic, tk_topic_of_table(d, relid, tk_load_table_entry(d, relid))) != 0;
+		TkWarning	warning = describe_old_records(relid, topic, is_left);
+		TkAdvice	advice = tk_choose_remedy(d, &warning);
+
+		if (former == relid || !is_left)
+			(void) tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("table", table), TK_CELL("member", table),
+													  TK_ADVICE_CELLS(advice)));
+	}
 }

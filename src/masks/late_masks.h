@@ -15,4 +15,10 @@
  */
 extern void tk_follow_late_masks(const TkSentTable *table, const char *topic, const List *columns);
 
+/*
+ * A table has got another name, or has taken the name of the table "former".  The warnings of old records go to the
+ * table that has their topic now, and get the hint that works there.  After a mere RENAME both OIDs are the same.
+ */
+extern void tk_readdress_late_masks(const TkDefinition *d, Oid former, Oid relid);
+
 #endif							/* TK_LATE_MASKS_H */

@@ -28,6 +28,7 @@
 #include "masks/column_events.h"
 #include "masks/inherited.h"
 #include "masks/kept_hidden.h"
+#include "masks/late_masks.h"
 #include "masks/selection.h"
 #include "masks/table_rules.h"
 #include "membership/admission.h"
@@ -349,6 +350,8 @@ follow_departure(const TkDefinition *d, const TkTouched *table)
 		tk_withdraw_warnings(d, table->relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
 	if (renamed)
 		tk_rename_in_hints(d, table->relid, quote_qualified_identifier(table->schema, table->name));
+	if (renamed && !table->dropped)
+		tk_readdress_late_masks(d, table->relid, table->relid);
 	if (!table->dropped && (renamed || table->partition != get_rel_relispartition(table->relid)))
 		tk_match_again(d, table);
 	if (had_topic && !table->dropped && tk_publishes_table(d, table->relid) && !has_option_topic(d, table->relid))
@@ -419,6 +422,7 @@ warn_of_replacement(const TkDefinition *d, Oid relid, const TkVacated *vacated, 
 	TkWarning	warning = {.kind = TK_WARNING_REPLACED,.table = relid,.loses_no_rows = true};
 
 	tk_withdraw_left_topic(d, vacated->relid, tk_topic_of_table(d, relid, tk_load_table_entry(d, relid)));
+	tk_readdress_late_masks(d, vacated->relid, relid);
 	if (vacated->relid != relid)
 		tk_make_archive(d, vacated->relid);
 

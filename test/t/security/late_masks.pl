@@ -87,4 +87,28 @@ foreach my $mode (qw(all off))
 	wait_until { query($node, $warning) eq '' } 'the warning to end with the topic';
 }
 
+# The old records stay in the topic, whichever table has that topic now.
+foreach my $old (qw(kept dropped))
+{
+	my $table   = "notes_$old";
+	my $warning = qq(SELECT "table", hint FROM kafka.warnings WHERE kind = 'late_mask' AND reason ~ '$table');
+
+	query($node, "CREATE TABLE $table (id int PRIMARY KEY, $old text); INSERT INTO $table TABLE guests");
+	query($node, "SELECT kafka.add_table('late', '$table')");
+	settle($node, 'late');
+	query($node, qq(SELECT kafka.set_table('late', '$table', '{"mask": {"$old": "omit"}}')));
+	settle($node, 'late');
+	query($node, "CREATE TABLE ${table}_new (LIKE $table INCLUDING ALL); INSERT INTO ${table}_new TABLE $table");
+	query($node, $old eq 'kept' ? "ALTER TABLE $table RENAME TO ${table}_old" : "DROP TABLE $table");
+	like(query($node, $warning), qr/^${table}_old\|No rebuild reaches that topic/, 'a RENAME leaves the old records')
+	  if $old eq 'kept';
+	query($node, "ALTER TABLE ${table}_new RENAME TO $table");
+	like(query($node, $warning), qr/\A$table\|.* CALL kafka.rebuild\('late', 'public.$table'\)\.\z/,
+		"the warning goes to the successor of a $old table");
+	settle($node, 'late');
+	query($node, "CALL kafka.rebuild('late', '$table')");
+	is(query($node, $warning), '', "the successor's rebuild ends the warning");
+	unlike(join(' ', map { $_->{payload} // '' } consume("late.public.$table")), qr/ann/, 'the clear value is gone');
+}
+
 done_testing();
