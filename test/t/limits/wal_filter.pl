@@ -7,6 +7,9 @@ use Session ();
 use Test::More;
 use TransactionalKafka;
 
+# The test lists the records of changes. A repair after an ATTACH would add rows at any moment.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 create_server($node);
 query($node, <<'SQL');

@@ -160,7 +160,8 @@ is(try_sql($source, 'BEGIN; ALTER TABLE t_days DROP CONSTRAINT t_days_pkey; DELE
 query($source, 'DROP TABLE t_days, t_base CASCADE');
 
 # These commands describe a table apart from its other DDL. "loosened" loses its key, which a compacted topic needs.
-query($relay, q(SELECT kafka.alter_pipeline('rq', '{"compact_topics": false}')));
+# An automatic repair would remove the warning that the test asserts.
+query($relay, q(SELECT kafka.alter_pipeline('rq', '{"compact_topics": false, "auto_repair": "off"}')));
 query($relay, q(CALL kafka.alter_relay('rq', options => '{"set_replica_identity": true}')));
 foreach my $case (
 	[ loosened    => 'ALTER TABLE loosened ALTER id DROP NOT NULL', '' ],

@@ -9,6 +9,9 @@ use Swaps qw(kinds_of);
 use Test::More;
 use TransactionalKafka;
 
+# The test reads each topic's last record. A repair after a migration would add records at any moment.
+use_options(auto_repair => 'off');
+
 # A table that follows a name would get the masks.
 use_options(follow => 'table');
 

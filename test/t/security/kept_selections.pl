@@ -25,14 +25,15 @@ sub messages_of
 
 sub hint_of { return messages_of(@_) =~ /^HINT:  (.*)/m ? $1 : ''; }
 
-# Returns the values in the table's topic, without repetitions.
+# Returns the values in the table's topic, without repetitions. After a swap the repair may have added deletes.
 sub values_of
 {
 	my ($table, $pipeline, @in) = @_;
 
 	$pipeline //= 'selecting';
 	settle($node, $pipeline, @in);
-	my %seen = map { $_ => 1 } map { values %{ value($_)->{after} } } consume_until("$pipeline.public.$table", 1);
+	my @rows = map { (value($_) // {})->{after} // () } consume_until("$pipeline.public.$table", 1);
+	my %seen = map { $_ => 1 } map { values %$_ } @rows;
 	return join ' ', sort keys %seen;
 }
 

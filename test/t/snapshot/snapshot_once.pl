@@ -6,6 +6,9 @@ use warnings;
 use Test::More;
 use TransactionalKafka;
 
+# The test lists the records of snapshots. A repair after new options would add rows at any moment.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 create_server($node);
 
