@@ -175,7 +175,9 @@ warn_of_loss(const TkDefinition *d, const TkTouched *table, bool is_unused)
 		warning.topic = topic;
 		tk_note_table_change();
 	}
-	warning.reason = table->dropped ? psprintf("table %s was dropped, but its rows stay in its topic", name) :
+	warning.reason = table->dropped ?
+		psprintf("table %s was dropped%s, but its rows stay in its topic", name,
+				 tk_is_relay_copy(table->relid) ? " or has left the relay's patterns" : "") :
 		psprintf("table %s has become %s, which is not sent, but its rows stay in its topic", name,
 				 tk_qualified_name(table->relid));
 	if (!is_unused || warning.members == NIL || (entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(warning.kind)) != 0))

@@ -154,4 +154,9 @@ set_failpoint($relay, '');
 unlike(list_warnings(), qr/unsent_events=skipped/, 'an outbox that joins by new patterns is not said to lack events');
 is(join(' ', map { $_->{payload} } consume('outbox.event.up')), '1', '... and sends its older event');
 
+query($relay, q(CALL kafka.alter_relay('up', exclude => 'public.rekeyed')));
+catch_up($relay);
+like(query($relay, q(SELECT reason FROM kafka.warnings WHERE kind = 'table_gone')),
+	qr/^table public.rekeyed was dropped or has left the relay's patterns/m, 'the warning fits an excluded table too');
+
 done_testing();
