@@ -64,7 +64,8 @@ WITH RECURSIVE roots AS (
         ON id = CASE WHEN typtype = 'd' THEN typbasetype WHEN typcategory = 'A' THEN typelem END
 ), typed AS (
     SELECT attrelid, bool_or(NOT attnotnull) AS has_nullable, json_object_agg(attname,
-        CASE WHEN name = 'numeric' AND (has_modifier OR atttypmod >= 0) THEN 'numeric(p,s)' ELSE name END
+        CASE WHEN name = 'numeric' AND (has_modifier OR atttypmod >= 0) THEN 'numeric(p,s)'
+            WHEN name = 'bit' AND atttypmod > 1 THEN 'bit(n)' ELSE name END
         ORDER BY attnum) AS types, array_agg(attname::text ORDER BY attnum) FILTER (WHERE attnotnull) AS not_null
     FROM roots JOIN pg_attribute ON attrelid = oid JOIN type_names ON id = atttypid
     WHERE attnum > 0 AND {IS_COPIED} GROUP BY attrelid)

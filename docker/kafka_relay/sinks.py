@@ -98,12 +98,12 @@ def give_key(table: Table) -> Table:
     return replace(table, key=list(table.types)) if is_link(table) else table
 
 
-# The sink changes the values of bit strings, and stops at an array of enums that has a NULL.
+# The sink changes the values of varbit and bit(1), and stops at an array of enums that has a NULL.
 JDBC_TYPES = r"""
     (bool | int[248] | oid | float[48] | text | varchar | bpchar | char | citext | uuid | jsonb? | hstore | ltree
      | inet | cidr | macaddr8? | (int[48]|num|date|ts|tstz)range) (\[])?
   | numeric | numeric\(p,s\) | money | name | enum | bytea | xml | tsvector | date | time(stamp)?(tz)? | interval
-  | point | vector | halfvec | geometry | geography"""
+  | bit\(n\) | point | vector | halfvec | geometry | geography"""
 
 SINKS = {sink.name: sink for sink in (
     Sink("jdbc", writes=JDBC_TYPES, needs_tables=True, steps={
