@@ -40,18 +40,6 @@ sub create_outbox_pipeline
 	return;
 }
 
-# Runs the function, and returns when the worker waits at the fail-point.
-sub hold
-{
-	my ($failpoint, $action) = @_;
-	my $log = -s $node->logfile;
-
-	set_failpoint($node, $failpoint);
-	$action->();
-	wait_until { logged($node, qr/fail-point "[a-z-]+" waits/, $log) } "fail-point $failpoint";
-	return;
-}
-
 sub list_snapshots
 {
 	my ($name) = @_;
@@ -73,7 +61,7 @@ sub list_events
 query($node, 'CREATE TABLE lead_rows AS SELECT i AS id FROM generate_series(1, 20000) i');
 query($node, 'ALTER TABLE lead_rows ADD PRIMARY KEY (id)');
 create_outbox('lead_first');
-hold('snapshot-chunk:wait@1', sub { create_outbox_pipeline('lead_first', 'lead_rows') });
+hold_worker($node, 'snapshot-chunk:wait@1', sub { create_outbox_pipeline('lead_first', 'lead_rows') });
 is(list_snapshots('lead_first'), 'lead_first lead_rows', "an outbox's snapshot comes before other snapshots");
 add_events('lead_first', $existing + 1, $existing + 1);
 set_failpoint($node, '');
@@ -82,7 +70,7 @@ like(summary($node, q(CALL kafka.verify('lead_first'))), qr/NOTICE: .* 1 of 1 ta
 	'the other table follows, and verify() counts no outbox as unequal');
 
 create_outbox('lead_crash', 'PARTITION BY RANGE (id)', 'FROM (1) TO (1001)', 'FROM (1001) TO (9999)');
-hold('snapshot-chunk:wait@7', sub { create_outbox_pipeline('lead_crash') });
+hold_worker($node, 'snapshot-chunk:wait@7', sub { create_outbox_pipeline('lead_crash') });
 add_events('lead_crash', $existing + 1, $existing + 1);
 $node->stop('immediate');
 clear_failpoint($node);
@@ -124,7 +112,7 @@ create_outbox('lead_moved');
 query($node, 'CREATE SCHEMA lead');
 my $rule = { pattern => 'lead[.].*', options => { route => 'outbox' } };
 create_pipeline($node, 'lead_moved', options => { include => 'lead[.].*', table_rules => [$rule] });
-hold('reading-wal:wait', sub { query($node, 'ALTER TABLE lead_rows SET (fillfactor = 90)') });
+hold_worker($node, 'reading-wal:wait', sub { query($node, 'ALTER TABLE lead_rows SET (fillfactor = 90)') });
 query($node, 'ALTER TABLE lead_moved SET SCHEMA lead');
 add_events('lead.lead_moved', $existing + 1, $existing + 1);
 set_failpoint($node, '');
@@ -152,7 +140,7 @@ sub goes_on_beside
 query($node, 'CREATE TABLE lead_locked_rows (id int PRIMARY KEY)');
 create_outbox('lead_locked');
 my $session = $node->background_psql('postgres');
-hold('reading-wal:wait', sub { create_outbox_pipeline('lead_locked', 'lead_locked_rows') });
+hold_worker($node, 'reading-wal:wait', sub { create_outbox_pipeline('lead_locked', 'lead_locked_rows') });
 $session->query_safe('BEGIN; LOCK TABLE lead_locked');
 set_failpoint($node, '');
 goes_on_beside('lead_locked', 'a session holds a lock');
@@ -163,7 +151,7 @@ query($node, 'CREATE TABLE lead_slow_rows (id int PRIMARY KEY)');
 create_outbox('lead_slow');
 query($node, q(ALTER SYSTEM SET transactional_kafka.max_read_rate = '8kB'));
 query($node, 'ALTER SYSTEM SET transactional_kafka.test_speedup = 30');
-hold('reading-wal:wait', sub { create_outbox_pipeline('lead_slow', 'lead_slow_rows') });
+hold_worker($node, 'reading-wal:wait', sub { create_outbox_pipeline('lead_slow', 'lead_slow_rows') });
 set_failpoint($node, '');
 goes_on_beside('lead_slow', 'a snapshot takes too long');
 query($node, 'ALTER SYSTEM RESET transactional_kafka.max_read_rate');

@@ -32,21 +32,9 @@ sub has_events
 	return;
 }
 
-# Runs the function, and returns when the worker waits at the fail-point.
-sub hold
-{
-	my ($failpoint, $action) = @_;
-	my $log = -s $node->logfile;
-
-	set_failpoint($node, $failpoint);
-	$action->();
-	wait_until { logged($node, qr/fail-point "[a-z-]+" waits/, $log) } "fail-point $failpoint";
-	return;
-}
-
 # The snapshot of the empty table is still to come when it gets its route.
 create_outbox('once_example', 0);
-hold('snapshot-chunk:wait', sub { create_pipeline($node, 'once_example', tables => ['once_example']) });
+hold_worker($node, 'snapshot-chunk:wait', sub { create_pipeline($node, 'once_example', tables => ['once_example']) });
 query($node, q(SELECT kafka.set_table('once_example', 'once_example', '{"route": "outbox", "event_type_header": true}')));
 query($node, q(INSERT INTO once_example (id, payload) VALUES (1, '1')));
 set_failpoint($node, '');
@@ -56,7 +44,7 @@ sub hold_new_pipeline
 {
 	my ($failpoint, $name) = @_;
 
-	hold($failpoint,
+	hold_worker($node, $failpoint,
 		sub { create_pipeline($node, $name, tables => [$name], options => { tables => { $name => { route => 'outbox' } } }) });
 	return;
 }
@@ -79,7 +67,7 @@ sub begin_beside_stream
 	$session->query_safe("BEGIN; LOCK TABLE $name");
 	set_failpoint($node, 'snapshot-chunk:wait@1');
 	wait_until { logged($node, qr/may send new events of outbox public\.$name before/) } 'the stream to go on';
-	hold('snapshot-chunk:wait@1', sub { $session->quit });
+	hold_worker($node, 'snapshot-chunk:wait@1', sub { $session->quit });
 	return;
 }
 
@@ -110,7 +98,7 @@ foreach my $step ('after-prepare-commit', 'after-kafka-commit')
 	create_outbox($name, 200);
 	begin_beside_stream($name);
 	query($node, "INSERT INTO $name (id, payload) VALUES (201, '201'); UPDATE $name SET done = 1 WHERE id > 190");
-	hold("$step:wait", sub { });
+	hold_worker($node, "$step:wait", sub { });
 	query($node, "UPDATE $name SET done = 2 WHERE id % 2 = 1");
 	$node->stop('immediate');
 	clear_failpoint($node);
@@ -158,7 +146,7 @@ foreach my $name (qw(once_keyed once_unkeyed))
 	$name eq 'once_keyed' ? create_outbox($name, 200) : create_keyless($name);
 	settle($node, $name);
 	$writer->query_safe("BEGIN; INSERT INTO $name (id, payload) VALUES (201, '201')");
-	hold('reading-wal:wait', sub { query($node, "ALTER TABLE once_updated SET (fillfactor = 90)") });
+	hold_worker($node, 'reading-wal:wait', sub { query($node, "ALTER TABLE once_updated SET (fillfactor = 90)") });
 	query($node, "ALTER PUBLICATION $name ADD TABLE $name");
 	query($node, "INSERT INTO $name (id, payload) VALUES (202, '202'), (203, '203')");
 	set_failpoint($node, '');
