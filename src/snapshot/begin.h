@@ -29,9 +29,8 @@ extern int64 tk_find_snapshot_number(void);
 extern void tk_begin_prepared_snapshots(void);
 
 /*
- * Begins the snapshots of these outboxes, if they have their sets, and these have no event that the stream sends.  Such
- * a snapshot needs no gate, because an event has no older version.  Ordinary tables of which Kafka has no
- * row yet are postponed.
+ * Begins the snapshot of each of these outboxes whose set is fixed, and has no event that the stream sends.  Such a
+ * snapshot needs no gate, because an event has no older version.  Ordinary tables that have sent no row are postponed.
  */
 extern void tk_begin_before_gate(const List *outboxes);
 

@@ -131,7 +131,10 @@ is_too_much_left(void)
 		pg_atomic_read_u64(&entry->copied_blocks) > pg_atomic_read_u64(&entry->copied_block) + LEAD_BLOCKS;
 }
 
-/* Returns why the lead ends, or NULL.  "wait" is what has kept this step from reading a chunk. */
+/*
+ * Returns why the lead ends, or NULL.  "wait" is what has kept this step from reading a chunk.  The first case includes
+ * the usual end, at which no outbox has rows left, and so no reason is logged.
+ */
 static const char *
 find_end(TkCopyWait wait)
 {
