@@ -9,9 +9,6 @@ use Swaps qw(kinds_of);
 use Test::More;
 use TransactionalKafka;
 
-# The test reads each topic's last record. A repair after a migration would add records at any moment.
-use_options(auto_repair => 'off');
-
 # A table that follows a name would get the masks.
 use_options(follow => 'table');
 
@@ -234,7 +231,9 @@ is(join(' ', map { sent_as(qw(own interns_backup), $_) } qw(shown alias thrice))
 #
 # The records, and the ways to reveal a name
 #
-use_options();
+
+# The rest reads each topic's last record. A repair after a migration would add records at any moment.
+use_options(auto_repair => 'off');
 create_server($node);
 query($node, <<'SQL');
 CREATE USER MAPPING FOR CURRENT_USER SERVER kafka OPTIONS (mask_key 'a secret that is long enough for a hash');
