@@ -30,7 +30,8 @@ sub await_failpoint
 	return;
 }
 
-# Calls $write, which must cause a checkpoint, and returns when the worker waits at the fail-point.
+# Calls $write, which must cause a checkpoint, and returns when the worker waits at the fail-point. With
+# visit => N the worker waits only at its N-th visit.
 #
 # A checkpoint can be re-driven only if it has the description of its Kafka transaction, for which the worker waits half
 # a second. That is too short on a busy machine, so the worker is held until the broker has answered a later question.
@@ -40,7 +41,7 @@ sub hold_at
 	my $log = -s $node->logfile;
 	my $first = $point =~ /^(after-prepare-commit|before-kafka-commit)$/ ? 'before-prepare-commit' : $point;
 
-	set_failpoint($node, "$first:wait");
+	set_failpoint($node, "$first:wait" . ($o{visit} ? "\@$o{visit}" : ''));
 	$write->();
 	await_failpoint($node, $first, $log);
 	return if $first eq $point;

@@ -35,7 +35,7 @@ use Test::More ();
 our @EXPORT = qw(broker start_broker create_topic kafka_tool new_node freeze crash await_crash create_server create_pipeline pipeline_field state
   wait_for_state worker_pid peak_memory with_new_worker terminate_worker query quote consume consume_until value values_of
   wait_until set_failpoint clear_failpoint logged start_anew table_pipeline is_sent all_sent fails_with is_stopped resume_stops background_sql
-  new_standby fast_compression settle is_check_all by_tier seed state_between_starts use_options hold_worker);
+  new_standby fast_compression settle is_check_all by_tier seed state_between_starts use_options);
 
 # No server may use the caller's AWS credentials or proxy, or ask an endpoint or name server on another machine.
 # test/run/run_as does the same, but a test can also be started by prove.
@@ -538,18 +538,6 @@ sub set_failpoint
 		!defined $shown || $shown eq $setting
 	}
 	"fail-point '$setting' in force";
-	return;
-}
-
-# Sets a fail-point that waits, runs the function, and returns when a worker waits there.
-sub hold_worker
-{
-	my ($node, $failpoint, $action) = @_;
-	my $log = -s $node->logfile;
-
-	set_failpoint($node, $failpoint);
-	$action->();
-	wait_until { logged($node, qr/fail-point "[a-z-]+" waits/, $log) } "fail-point $failpoint";
 	return;
 }
 

@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use Scenario qw(hold_at);
 use Test::More;
 use TransactionalKafka;
 use Verify qw(summary);
@@ -61,7 +62,7 @@ sub list_events
 query($node, 'CREATE TABLE lead_rows AS SELECT i AS id FROM generate_series(1, 20000) i');
 query($node, 'ALTER TABLE lead_rows ADD PRIMARY KEY (id)');
 create_outbox('lead_first');
-hold_worker($node, 'snapshot-chunk:wait@1', sub { create_outbox_pipeline('lead_first', 'lead_rows') });
+hold_at($node, 'snapshot-chunk', sub { create_outbox_pipeline('lead_first', 'lead_rows') }, visit => 1);
 is(list_snapshots('lead_first'), 'lead_first lead_rows', "an outbox's snapshot comes before other snapshots");
 add_events('lead_first', $existing + 1, $existing + 1);
 set_failpoint($node, '');
@@ -70,7 +71,7 @@ like(summary($node, q(CALL kafka.verify('lead_first'))), qr/NOTICE: .* 1 of 1 ta
 	'the other table follows, and verify() counts no outbox as unequal');
 
 create_outbox('lead_crash', 'PARTITION BY RANGE (id)', 'FROM (1) TO (1001)', 'FROM (1001) TO (9999)');
-hold_worker($node, 'snapshot-chunk:wait@7', sub { create_outbox_pipeline('lead_crash') });
+hold_at($node, 'snapshot-chunk', sub { create_outbox_pipeline('lead_crash') }, visit => 7);
 add_events('lead_crash', $existing + 1, $existing + 1);
 $node->stop('immediate');
 clear_failpoint($node);
@@ -112,7 +113,7 @@ create_outbox('lead_moved');
 query($node, 'CREATE SCHEMA lead');
 my $rule = { pattern => 'lead[.].*', options => { route => 'outbox' } };
 create_pipeline($node, 'lead_moved', options => { include => 'lead[.].*', table_rules => [$rule] });
-hold_worker($node, 'reading-wal:wait', sub { query($node, 'ALTER TABLE lead_rows SET (fillfactor = 90)') });
+hold_at($node, 'reading-wal', sub { query($node, 'ALTER TABLE lead_rows SET (fillfactor = 90)') });
 query($node, 'ALTER TABLE lead_moved SET SCHEMA lead');
 add_events('lead.lead_moved', $existing + 1, $existing + 1);
 set_failpoint($node, '');
@@ -140,7 +141,7 @@ sub goes_on_beside
 query($node, 'CREATE TABLE lead_locked_rows (id int PRIMARY KEY)');
 create_outbox('lead_locked');
 my $session = $node->background_psql('postgres');
-hold_worker($node, 'reading-wal:wait', sub { create_outbox_pipeline('lead_locked', 'lead_locked_rows') });
+hold_at($node, 'reading-wal', sub { create_outbox_pipeline('lead_locked', 'lead_locked_rows') });
 $session->query_safe('BEGIN; LOCK TABLE lead_locked');
 set_failpoint($node, '');
 goes_on_beside('lead_locked', 'a session holds a lock');
@@ -151,7 +152,7 @@ query($node, 'CREATE TABLE lead_slow_rows (id int PRIMARY KEY)');
 create_outbox('lead_slow');
 query($node, q(ALTER SYSTEM SET transactional_kafka.max_read_rate = '8kB'));
 query($node, 'ALTER SYSTEM SET transactional_kafka.test_speedup = 30');
-hold_worker($node, 'reading-wal:wait', sub { create_outbox_pipeline('lead_slow', 'lead_slow_rows') });
+hold_at($node, 'reading-wal', sub { create_outbox_pipeline('lead_slow', 'lead_slow_rows') });
 set_failpoint($node, '');
 goes_on_beside('lead_slow', 'a snapshot takes too long');
 query($node, 'ALTER SYSTEM RESET transactional_kafka.max_read_rate');

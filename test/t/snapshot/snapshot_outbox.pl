@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use Scenario qw(hold_at);
 use Test::More;
 use TransactionalKafka;
 
@@ -34,7 +35,7 @@ sub has_events
 
 # The snapshot of the empty table is still to come when it gets its route.
 create_outbox('once_example', 0);
-hold_worker($node, 'snapshot-chunk:wait', sub { create_pipeline($node, 'once_example', tables => ['once_example']) });
+hold_at($node, 'snapshot-chunk', sub { create_pipeline($node, 'once_example', tables => ['once_example']) });
 query($node, q(SELECT kafka.set_table('once_example', 'once_example', '{"route": "outbox", "event_type_header": true}')));
 query($node, q(INSERT INTO once_example (id, payload) VALUES (1, '1')));
 set_failpoint($node, '');
@@ -42,10 +43,10 @@ has_events('once_example', [1], 'an event that is inserted right after set_table
 
 sub hold_new_pipeline
 {
-	my ($failpoint, $name) = @_;
+	my ($failpoint, $name, %hold) = @_;
+	my %options = (tables => { $name => { route => 'outbox' } });
 
-	hold_worker($node, $failpoint,
-		sub { create_pipeline($node, $name, tables => [$name], options => { tables => { $name => { route => 'outbox' } } }) });
+	hold_at($node, $failpoint, sub { create_pipeline($node, $name, tables => [$name], options => \%options) }, %hold);
 	return;
 }
 
@@ -54,7 +55,7 @@ sub begin_before_stream
 {
 	my ($name) = @_;
 
-	hold_new_pipeline('snapshot-chunk:wait@1', $name);
+	hold_new_pipeline('snapshot-chunk', $name, visit => 1);
 	return;
 }
 
@@ -63,11 +64,11 @@ sub begin_beside_stream
 	my ($name) = @_;
 	my $session = $node->background_psql('postgres');
 
-	hold_new_pipeline('reading-wal:wait', $name);
+	hold_new_pipeline('reading-wal', $name);
 	$session->query_safe("BEGIN; LOCK TABLE $name");
 	set_failpoint($node, 'snapshot-chunk:wait@1');
 	wait_until { logged($node, qr/may send new events of outbox public\.$name before/) } 'the stream to go on';
-	hold_worker($node, 'snapshot-chunk:wait@1', sub { $session->quit });
+	hold_at($node, 'snapshot-chunk', sub { $session->quit }, visit => 1);
 	return;
 }
 
@@ -98,7 +99,7 @@ foreach my $step ('after-prepare-commit', 'after-kafka-commit')
 	create_outbox($name, 200);
 	begin_beside_stream($name);
 	query($node, "INSERT INTO $name (id, payload) VALUES (201, '201'); UPDATE $name SET done = 1 WHERE id > 190");
-	hold_worker($node, "$step:wait", sub { });
+	hold_at($node, $step, sub { });
 	query($node, "UPDATE $name SET done = 2 WHERE id % 2 = 1");
 	$node->stop('immediate');
 	clear_failpoint($node);
@@ -146,7 +147,7 @@ foreach my $name (qw(once_keyed once_unkeyed))
 	$name eq 'once_keyed' ? create_outbox($name, 200) : create_keyless($name);
 	settle($node, $name);
 	$writer->query_safe("BEGIN; INSERT INTO $name (id, payload) VALUES (201, '201')");
-	hold_worker($node, 'reading-wal:wait', sub { query($node, "ALTER TABLE once_updated SET (fillfactor = 90)") });
+	hold_at($node, 'reading-wal', sub { query($node, "ALTER TABLE once_updated SET (fillfactor = 90)") });
 	query($node, "ALTER PUBLICATION $name ADD TABLE $name");
 	query($node, "INSERT INTO $name (id, payload) VALUES (202, '202'), (203, '203')");
 	set_failpoint($node, '');
