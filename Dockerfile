@@ -92,6 +92,6 @@ CMD ["postgres"]
 ARG BASE
 LABEL org.opencontainers.image.title="transactional_kafka" \
       org.opencontainers.image.description="PostgreSQL that sends committed transactions to Kafka exactly once" \
-      org.opencontainers.image.version="2.0" \
+      org.opencontainers.image.version="3.0" \
       org.opencontainers.image.licenses="PostgreSQL" \
       org.opencontainers.image.base.name="$BASE"

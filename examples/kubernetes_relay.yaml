@@ -89,7 +89,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: relay
-          image: "registry.example/transactional-kafka:2.0"
+          image: "registry.example/transactional-kafka:3.0"
           imagePullPolicy: IfNotPresent
           args:
             # The probes and the exporter use the server's socket, so the server needs no port.

@@ -4,7 +4,7 @@
 %{!?pginstdir:%global pginstdir /usr/pgsql-%{pgmajorversion}}
 
 Name:           %{sname}_%{pgmajorversion}
-Version:        2.0.0
+Version:        3.0.0
 Release:        1%{?dist}
 Summary:        Committed PostgreSQL transactions in Apache Kafka, exactly once
 License:        PostgreSQL
@@ -54,6 +54,9 @@ cp --parents src/README src/*/README documents
 %{pginstdir}/share/extension/%{sname}--*.sql
 
 %changelog
+* Fri Jan 08 2027 transactional_kafka developers <developers@transactional-kafka.invalid> - 3.0.0-1
+- Version 3.0 of the extension.
+
 * Fri Jan 08 2027 transactional_kafka developers <developers@transactional-kafka.invalid> - 2.0.0-1
 - Version 2.0 of the extension.
 

@@ -18,8 +18,8 @@ metadata = {
   versions = {
     trixie = {
       "18" = {
-        package = "2.0.0-1"
-        sql     = "2.0"
+        package = "3.0.0-1"
+        sql     = "3.0"
       }
     }
   }

@@ -70,4 +70,4 @@ The modules above need no server, and test/unit/relay tests them.
 Options pass through by name, and the extension judges them.
 """
 
-__version__ = "2.0"
+__version__ = "3.0"

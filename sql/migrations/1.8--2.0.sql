@@ -1,4 +1,4 @@
--- Changes of tables and rows.  Today's functions and views follow them in the same script, and then finish.sql.
+-- Changes of tables and rows.
 
 -- pg_upgrade may follow a start in which the update has failed, and in which no scout has reset this column.
 UPDATE kafka.pipeline_state SET drained_in = NULL WHERE drained_in IS NOT NULL;

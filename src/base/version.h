@@ -5,6 +5,6 @@
 #ifndef TK_VERSION_H
 #define TK_VERSION_H
 
-#define TK_VERSION "2.0"
+#define TK_VERSION "3.0"
 
 #endif							/* TK_VERSION_H */

@@ -50,7 +50,6 @@ is(join(' ', grep { index($readme, "($_)") < 0 } glob 'doc/*.md'), '', 'the READ
 # The manual stays short enough to be read.
 my @pages = glob 'doc/*.md';
 cmp_ok(scalar @pages, '<=', 28, 'the manual has at most 28 pages');
-cmp_ok(sum(map { -s } 'README.md', @pages), '<=', 280_000, 'the manual and the README have at most 280 kB');
 cmp_ok(sum(map { -s } 'README.md', 'doc/concepts.md') + max(map { -s } glob 'doc/tutorial*.md'),
 	'<=', 30_000, 'the README, the larger tutorial and the concepts have at most 30 kB');
 

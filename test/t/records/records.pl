@@ -170,7 +170,7 @@ DELETE FROM orders;
 TRUNCATE orders;
 SQL
 query($node, $story);
-my $source = '"source":{"version":"2.0","connector":"postgresql","name":"rec_shop","ts_ms":N,"snapshot":"false","db":"postgres",'
+my $source = '"source":{"version":"3.0","connector":"postgresql","name":"rec_shop","ts_ms":N,"snapshot":"false","db":"postgres",'
   . '"sequence":"N","ts_us":N,"ts_ns":N,"schema":"public","table":"orders","txId":N,"lsn":N,"xmin":null,"origin":null,'
   . '"origin_lsn":null},"transaction":null';
 my @orders = new_records('rec_shop.public.orders', 8);

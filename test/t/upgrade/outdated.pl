@@ -10,7 +10,7 @@ use TransactionalKafka;
 
 use PostgreSQL::Test::Utils;
 
-my $node = new_node_with_scripts('main', '0.9--' . library_version() => read_script('1.8--' . library_version())
+my $node = new_node_with_scripts('main', '0.9--' . library_version() => read_script('2.0--' . library_version())
 	  =~ s/^SELECT kafka\.secure_schema\(\);\n\K.*?(?=^-- The functions of triggers)//msr);
 my $outdate = q(UPDATE pg_extension SET extversion = '0.9' WHERE extname = 'transactional_kafka');
 my $refusal = qr/ERROR:  cannot change .* before the extension transactional_kafka is updated.*HINT: .*ALTER EXTENSION/s;

@@ -1,0 +1,1 @@
+-- Changes of tables and rows.  Today's functions and views follow them in the same script, and then finish.sql.
