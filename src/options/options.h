@@ -94,6 +94,16 @@ typedef struct TkTypeChoice
 	List	   *types;			/* … and for "schema.table.type" */
 } TkTypeChoice;
 
+typedef enum TkCodec
+{
+	TK_CODEC_OF_SERVER,			/* the server's compression.type, or else the default codec */
+	TK_CODEC_NONE,
+	TK_CODEC_GZIP,
+	TK_CODEC_SNAPPY,
+	TK_CODEC_LZ4,
+	TK_CODEC_ZSTD
+} TkCodec;
+
 typedef struct TkPipelineOptions
 {
 	int			checkpoint_interval;	/* ms; -1: it follows the load */
@@ -106,6 +116,7 @@ typedef struct TkPipelineOptions
 	char	   *transactional_id_prefix;	/* NULL: the default */
 	int			transaction_timeout;	/* ms */
 	char	   *progress_topic; /* NULL: the default */
+	TkCodec		compression;
 	const TkEncoder *envelope;
 	bool		tombstones;
 	bool		any_origin;		/* false: replicated changes are left out */

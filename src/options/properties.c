@@ -148,6 +148,41 @@ tk_make_properties(const List *options)
 	return conf;
 }
 
+void
+tk_set_property(TkKafkaConf *conf, const char *name, const char *value)
+{
+	TkKafkaProperty *properties = palloc((conf->nproperties + 1) * sizeof(TkKafkaProperty));
+	int			n = 0;
+
+	for (int i = 0; i < conf->nproperties; i++)
+	{
+		if (strcmp(conf->properties[i].name, name) != 0)
+			properties[n++] = conf->properties[i];
+	}
+	properties[n].name = name;
+	properties[n].value = value;
+	conf->properties = properties;
+	conf->nproperties = n + 1;
+}
+
+/* The property comes last, so for librdkafka it also replaces the server's compression.codec. */
+const TkKafkaConf *
+tk_apply_compression(const TkKafkaConf *conf, const TkPipelineOptions *options)
+{
+	static const char *const codecs[] = {
+		[TK_CODEC_NONE] = "none", [TK_CODEC_GZIP] = "gzip", [TK_CODEC_SNAPPY] = "snappy", [TK_CODEC_LZ4] = "lz4",
+		[TK_CODEC_ZSTD] = "zstd"
+	};
+	TkKafkaConf *own;
+
+	if (conf == NULL || options->compression == TK_CODEC_OF_SERVER)
+		return conf;
+	own = palloc(sizeof(TkKafkaConf));
+	*own = *conf;
+	tk_set_property(own, "compression.type", codecs[options->compression]);
+	return own;
+}
+
 TkMisreading *
 tk_find_misread_property(const char *name, const char *value, const char *owner)
 {

@@ -197,26 +197,40 @@ propose_higher_limit(const TkDefinition *d, const char *topic, const TkClientLim
 	return psprintf("Send a smaller record, or give topic \"%s\" a max.message.bytes of at least %zu.", topic, needed);
 }
 
+/* Does the record fit Kafka's usual limit, or the lowest one that the worker has met? */
+static bool
+fits_known_limit(const ProducedSize *size, const TkClientLimits *client, const TkEntryCopy *pipeline)
+{
+	size_t		lowest = (size_t) pipeline->entry->batch_limit;
+
+	return judge_size(size, client, lowest > 0 ? lowest : TK_USUAL_RECORD, true).name == NULL;
+}
+
 /* A pipeline with dead letters doesn't stop, and its owner has chosen them for such records. */
 static void
-check_large_record(const TkDefinition *d, const char *topic, const ProducedSize *size, const TkClientLimits *client)
+check_large_record(const TkEntryCopy *pipeline, const TkKafkaConf *conf, const char *topic, const ProducedSize *size)
 {
+	const TkDefinition *d = tk_definition_by_id(pipeline->pipeline_id);
+	TkClientLimits client;
 	TopicLimit *limit;
 	TkExcess	excess;
 
 	if (d == NULL || tk_options_of(d)->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER)
 		return;
+	client = tk_find_client_limits(tk_apply_compression(conf, tk_options_of(d)), false);
+	if (fits_known_limit(size, &client, pipeline))
+		return;
 	limit = enter_limit(d->server, topic);
-	if (tk_now_us() >= limit->lasts_until_us || judge_by_limit(size, d, client, limit).name != NULL)
+	if (tk_now_us() >= limit->lasts_until_us || judge_by_limit(size, d, &client, limit).name != NULL)
 		ask_for_limit(d, topic, limit);
-	excess = judge_by_limit(size, d, client, limit);
+	excess = judge_by_limit(size, d, &client, limit);
 	if (excess.name != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("the record is too large for topic \"%s\" of pipeline \"%s\"", topic, d->name),
 				 errdetail("It has %zu bytes without Kafka's framing, and %s is %zu.", excess.size, excess.name,
 						   excess.limit),
-				 errhint("%s", propose_higher_limit(d, topic, client, limit, excess))));
+				 errhint("%s", propose_higher_limit(d, topic, &client, limit, excess))));
 }
 
 void
@@ -224,7 +238,7 @@ tk_check_record_size(const TkEntryCopy *pipeline, const char *topic, const TkPro
 {
 	ProducedSize size = {measure_bytes(message->key), measure_bytes(message->value), get_transaction_headers()};
 	HeadersSize own = measure_headers(headers, message->nheaders);
-	size_t		lowest = (size_t) pipeline->entry->batch_limit;
+	const TkKafkaConf *conf;
 	TkClientLimits client;
 	Privileged	saved;
 
@@ -232,12 +246,16 @@ tk_check_record_size(const TkEntryCopy *pipeline, const char *topic, const TkPro
 	size.headers.n += own.n;
 	if (size.key.len + size.value.len + size.headers.bytes <= ALWAYS_FITS)
 		return;
-	client = tk_find_client_limits(tk_make_properties(GetForeignServer(pipeline->server)->options), false);
-	if (judge_size(&size, &client, lowest > 0 ? lowest : TK_USUAL_RECORD, true).name == NULL)
+
+	/* A record that fits uncompressed passes whichever codec the pipeline has, so it needs no look at the options. */
+	conf = tk_make_properties(GetForeignServer(pipeline->server)->options);
+	client = tk_find_client_limits(conf, false);
+	client.counts_compressed = false;
+	if (fits_known_limit(&size, &client, pipeline))
 		return;
 	SPI_connect();
 	tk_begin_privileged(&saved);
-	check_large_record(tk_definition_by_id(pipeline->pipeline_id), topic, &size, &client);
+	check_large_record(pipeline, conf, topic, &size);
 	tk_end_privileged(&saved);
 	SPI_finish();
 }

@@ -33,7 +33,9 @@
 #include "base/pg_compat.h"
 #include "base/process.h"
 #include "kafka/wire/kafka_segments.h"
+#include "options/properties.h"
 #include "pipelines/snapshot_state.h"
+#include "produce/size_limits.h"
 #include "publishing/definition_checks.h"
 #include "rebuild/readers.h"
 #include "registry/verify_progress.h"
@@ -422,8 +424,8 @@ plan_rebuild(void)
 	if (!tk_plan_rebuilt_topic(topic, wish, options->create_topics))
 		refuse_rebuild(psprintf("Topic \"%s\" does not exist.", topic->name),
 					   psprintf("CALL kafka.repair(%s) sends all rows.", tk_quote_arguments(rebuild.d, rebuild.table)));
-	if (tk_conf_codec(topic->conf) == NULL || !tk_conf_compresses(topic->conf) ||
-		options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER)
+	if (!tk_find_client_limits(tk_apply_compression(topic->conf, options),
+							   options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER).counts_compressed)
 		rebuild.request.record_limit = topic->settings.max_batch;
 	ereport(NOTICE,
 			(errmsg("rebuilding topic \"%s\" from table %s", topic->name, rebuild.name),

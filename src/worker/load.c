@@ -307,7 +307,7 @@ tk_pipeline_load_for_reading(void)
 			default_progress_topic(&state);
 	load_accepted(d, &state);
 	load_relayed(d, &state);
-	pipeline.conf = tk_server_conf(d);
+	pipeline.conf = tk_apply_compression(tk_server_conf(d), pipeline.options);
 	if (pipeline.conf == NULL)
 		tk_stop_sticky(TK_STATE_FAILED, TK_BECAUSE(OBJECT_DROPPED),
 					   "server \"%s\" was dropped", tk_to_utf8(d->server_name));
@@ -352,7 +352,7 @@ tk_pipeline_load_planned(const TkDefinition *d, const List *tables)
 	pipeline.tables = tables;
 	pipeline.mask_key = tk_mask_key(d);
 	pipeline.progress_topic = default_progress_topic(&state);
-	pipeline.conf = tk_server_conf(d);
+	pipeline.conf = tk_apply_compression(tk_server_conf(d), pipeline.options);
 	if (pipeline.conf == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
@@ -437,7 +437,7 @@ tk_pipeline_load_for_probes(TkPipelineStateKind *stopped_as)
 		load_state(&state);
 		load_options(tk_options_of(d), &state);
 		load_relayed(d, &state);
-		pipeline.conf = tk_server_conf(d);
+		pipeline.conf = tk_apply_compression(tk_server_conf(d), pipeline.options);
 		*stopped_as = state.sticky_state != NULL ? tk_state_find(state.sticky_state) : TK_STATE_STOPPED;
 	}
 	tk_transaction_commit();

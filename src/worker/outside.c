@@ -40,6 +40,7 @@
 #include "emit/written_tables.h"
 #include "launcher/subscriptions.h"
 #include "launcher/upgraded.h"
+#include "options/properties.h"
 #include "own_catalog/rows.h"
 #include "pipelines/definitions.h"
 #include "produce/produce.h"
@@ -698,24 +699,6 @@ tk_new_branch(void)
 	return instance;
 }
 
-/* Replaces or adds a property, in a new array. */
-static void
-set_property(TkKafkaConf *conf, const char *name, const char *value)
-{
-	TkKafkaProperty *properties = tk_allocate((conf->nproperties + 1) * sizeof(TkKafkaProperty));
-	int			n = 0;
-
-	for (int i = 0; i < conf->nproperties; i++)
-	{
-		if (strcmp(conf->properties[i].name, name) != 0)
-			properties[n++] = conf->properties[i];
-	}
-	properties[n].name = name;
-	properties[n].value = value;
-	conf->properties = properties;
-	conf->nproperties = n + 1;
-}
-
 /*
  * Returns the server's properties, but with batches that the brokers take.  librdkafka has one batch.size for all
  * topics, and a broker refuses a batch that is over its topic's max.message.bytes.
@@ -729,9 +712,9 @@ tk_producer_conf(void)
 
 	conf = *tk_pipeline->conf;
 	if (limit != 0 && (batch_size == NULL || strtoll(batch_size, NULL, 10) > limit))
-		set_property(&conf, "batch.size", psprintf(INT64_FORMAT, limit));
+		tk_set_property(&conf, "batch.size", psprintf(INT64_FORMAT, limit));
 	if (tk_pipeline->entry->refusal.codec && tk_conf_codec(&conf) == NULL)
-		set_property(&conf, "compression.type", "none");
+		tk_set_property(&conf, "compression.type", "none");
 	return &conf;
 }
 

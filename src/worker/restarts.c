@@ -16,6 +16,7 @@
 #include "utils/syscache.h"
 
 #include "base/process.h"
+#include "options/properties.h"
 #include "own_catalog/rows.h"
 #include "own_catalog/statement.h"
 #include "pipelines/definitions.h"
@@ -165,7 +166,8 @@ compare_definitions(const TkDefinition *before, const TkDefinition *now)
 		changes = lappend(changes, "its options have changed");
 	if (now->owner != before->owner)
 		changes = lappend(changes, "it has a new owner");
-	if (strcmp(now->server_name, before->server_name) != 0 || !is_same_conf(tk_pipeline->conf, tk_server_conf(now)))
+	if (strcmp(now->server_name, before->server_name) != 0 ||
+		!is_same_conf(tk_pipeline->conf, tk_apply_compression(tk_server_conf(now), tk_pipeline->options)))
 		changes = lappend(changes, psprintf("server \"%s\" or its user mapping has changed", now->server_name));
 	changes = compare_tables(changes, now);
 	if (changes != NIL)

@@ -20,6 +20,7 @@ sub new
 		open    => {},    # producer id => [ range, ... ] of its open transaction: [ first offset, last offset ]
 		commits => {},    # producer id => how many it has committed
 		of      => [],    # [ first offset, last offset, transaction ], ...: committed ones
+		codecs  => [],    # of the batches with records, without immediate repetitions
 		sorted  => 1,     # whether {of} is, by offset
 	}, $class;
 }
@@ -65,6 +66,16 @@ sub transactions
 
 	$sum += $_ foreach values %{ $self->{commits} };
 	return $sum;
+}
+
+# KafkaLog::list_codecs($broker, $topic) returns the codecs of partition 0 in the order of its batches, such as
+# "lz4 none". librdkafka sends a batch uncompressed if that is smaller, so the records must compress well.
+sub list_codecs
+{
+	my $self = KafkaLog->new(@_);
+
+	$self->read_on;
+	return join ' ', @{ $self->{codecs} };
 }
 
 # Returns the bytes of record batches from {next} on.
@@ -113,8 +124,10 @@ sub read_batches
 		  unpack 'q>l>l>cNs>l>q>q>q>', $bytes;
 		last if length $bytes < 12 + $length;
 		my $batch = substr $bytes, 0, 12 + $length, '';
+		my $codec = (qw(none gzip snappy lz4 zstd))[ $attributes & 7 ];
 
 		$self->{next} = $base + $delta + 1;
+		push @{ $self->{codecs} }, $codec unless $attributes & 0x20 || $codec eq ($self->{codecs}[-1] // '');
 		if ($attributes & 0x20)
 		{
 			$self->end_transaction($producer, marker($batch));

@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use KafkaLog;
 use KafkaRequest ();
 use Test::More;
 use TransactionalKafka;
@@ -52,6 +53,30 @@ is(list_sizes('made'), 1_010_000 - 72 . ' 1500000', 'the hint works at once, als
 create_topic('large.small', { 'max.message.bytes' => 20_000 });
 is(produce('small', 1) . list_sizes('small'), 1, 'the worker meets a topic with a low limit');
 like(produce('small', 20_000), refusal('small', 'max.message.bytes is 20000'), '... which counts from then on');
+
+# With a chosen codec only the broker can judge a record. The pipeline's codec replaces that of the server.
+sub send_compressed
+{
+	my ($codec, $size) = @_;
+
+	query($node, qq(SELECT kafka.alter_pipeline('large', '{"compression": $codec}')));
+	settle($node, 'large');
+	is(produce('packed', $size), '', "with the compression $codec a record of $size bytes passes");
+	return all_sent($node, 'large');
+}
+
+create_topic('large.packed', { 'max.message.bytes' => 20_000 });
+send_compressed('null', 5_000);
+send_compressed('"gzip"', 100_000);
+query($node, q(ALTER SERVER kafka OPTIONS ("compression.codec" 'zstd')));
+send_compressed('"none"', 5_000);
+like(produce('packed', 100_000), refusal('packed', 'max.message.bytes is 20000'),
+	"without compression a record must fit as it is, whichever codec the server has");
+send_compressed('"snappy"', 100_000);
+send_compressed('null', 100_000);
+is(KafkaLog::list_codecs(broker(), 'large.packed'), 'lz4 gzip none snappy zstd',
+	"the codec is the pipeline's, else the server's, else lz4");
+query($node, q(ALTER SERVER kafka OPTIONS (DROP "compression.codec")));
 
 query($node, q(ALTER SERVER kafka OPTIONS ("message.max.bytes" '51200')));
 like(produce('new', 60_000), refusal('new', 'message.max.bytes is 51200'), "the foreign server's limit counts");
