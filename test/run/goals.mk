@@ -43,7 +43,7 @@
 ##
 ## Other versions, and packages
 ##   make updates            updates from the binaries of the released versions, which it builds from git's history;
-##                           VERSIONS=1.7 chooses some
+##                           VERSIONS=2.0 chooses some
 ##   make matrix             all tests with PostgreSQL 14 to 19 and librdkafka 2.0 to 2.14 (as root, with micromamba;
 ##                           four hours)
 ##   make arm64              pg_regress and the unit tests, built for arm64 and run by qemu (on Debian)
@@ -84,7 +84,7 @@
 ##
 ## Generated files
 ##   make schema             writes the JSON Schema of a relay's file, and the help of kafka-relay in doc/command.md
-##   make stored-records     writes test/t/upgrade/records anew, with the binaries of 1.1 to 1.3 and 1.5 to 1.7;
+##   make stored-records     writes test/t/upgrade/records anew, with the binaries of 1.1 to 1.3 and 1.5 to 2.0;
 ##                           VERSIONS=1.3 chooses some
 ##   make times              keeps the times of the last run in test/lists/times, by which the TAP files are ordered
 

@@ -430,14 +430,87 @@ SQL
 	return;
 }
 
-# A table with a mask, in a pipeline with the defaults of its version. Its topic lacks a column, and has a stale key.
-# Version 1.0 has no masks.
+# Fills the tables and columns that are new in 2.0, with a pipeline that has its defaults. It is paused, and owes a
+# repair. released_relay.pl has the new columns of a relay.
+sub leave_state_of_2_0
+{
+	my ($node, $tag) = @_;
+	my $name = "${tag}_modern";
+
+	query($node, <<'SQL');
+CREATE SCHEMA modern
+	CREATE TABLE clients (id int PRIMARY KEY, iban text, nickname text)
+	CREATE TABLE emptied (id int PRIMARY KEY)
+	CREATE TABLE rebuilt (id int PRIMARY KEY)
+	CREATE TABLE given_up (id int PRIMARY KEY)
+	CREATE TABLE logins (id int PRIMARY KEY) PARTITION BY LIST (id)
+	CREATE TABLE logins_1 PARTITION OF modern.logins FOR VALUES IN (1);
+ALTER TABLE modern.logins DETACH PARTITION modern.logins_1;
+INSERT INTO modern.emptied VALUES (1);
+INSERT INTO modern.rebuilt VALUES (1), (2);
+SQL
+	create_pipeline($node, $name, options => {
+			include => 'modern\..*', exclude => 'modern\.logins', topic_partitions => 1,
+			tables  => { 'modern.clients' => { mask => { iban => 'omit', nickname => 'omit' } } } });
+	query($node, <<"SQL");
+SET client_min_messages = error;
+DELETE FROM modern.rebuilt WHERE id = 1;
+CALL kafka.rebuild('$name', 'modern.rebuilt');
+CREATE TABLE modern.guests (id int PRIMARY KEY, iban text, nickname text);
+SELECT kafka.unmask('$name', 'modern.guests', '{nickname}');
+DROP TABLE modern.given_up;
+SELECT kafka.alter_pipeline('$name', '{"include": "modern[.][^g].*|modern[.]guests"}');
+SQL
+	settle($node, $name);
+	query($node, "SET client_min_messages = error; CALL kafka.pause('$name'); TRUNCATE modern.emptied");
+	isnt(query($node, "SELECT count(*) FROM kafka.$_"), 0, "kafka.$_ has rows")
+	  foreach qw(detached_partition pipeline_home written_table), 'hidden_name WHERE mask IS NULL',
+	  'vacated_name WHERE needs_include', 'written_topic WHERE rebuilt_offsets IS NOT NULL',
+	  'written_topic WHERE producers IS NOT NULL';
+	return;
+}
+
+sub continue_state_of_2_0
+{
+	my ($node, $tag) = @_;
+	my $name = "${tag}_modern";
+	my $list_tables = q(SELECT string_agg("table"::text, ' ' ORDER BY "table"::text) FROM kafka.pipeline_tables);
+
+	is(query($node, "SELECT old_defaults FROM kafka.pipeline WHERE name = '$name'"), '{}', 'the update adds no old default');
+	query($node, <<"SQL");
+SET client_min_messages = error;
+CALL kafka.resume('$name');
+CREATE TABLE modern.given_up (id int PRIMARY KEY);
+CREATE TABLE modern.staff (id int PRIMARY KEY, iban text);
+INSERT INTO modern.staff VALUES (1, 'secret');
+INSERT INTO modern.guests VALUES (1, 'secret', 'clear');
+SQL
+	settle($node, $name);
+	is_deeply([ values_of('after', map { consume("$name.modern.$_") } qw(staff guests)) ],
+		[ { id => 1 }, { id => 1, nickname => 'clear' } ], 'a hidden name stays hidden, and a revealed column revealed');
+	is(query($node, "$list_tables WHERE pipeline = '$name'"),
+		join(' ', map {"modern.$_"} qw(clients emptied guests rebuilt staff)),
+		'neither the detached partition joins, nor a table whose name has left "include"');
+	wait_until { !query($node, "SELECT count(*) FROM kafka.warnings WHERE pipeline = '$name' AND kind = 'truncated'") }
+	'the repair that 2.0 has owed';
+	is(verify($node, $name, 'modern.emptied'), 'equal: ', 'the repair has deleted the truncated key');
+	is(verify($node, $name, 'modern.rebuilt'), 'equal: 1 matching', 'a rebuilt topic still counts as the whole table');
+	query($node, "CALL kafka.drop_pipeline('$name', force => true)");
+	return;
+}
+
+# Returns the option that a pipeline of this version needs to keep its warnings and stale keys.
+sub turn_repairs_off { return $_[0] ge '2.0' ? (auto_repair => 'off') : (); }
+
+# A table with a mask, in a pipeline with the defaults of its version, but without automatic repairs. Its topic lacks a
+# column, and has a stale key. Version 1.0 has no masks.
 sub leave_differing_topic
 {
 	my ($node, $name, $version) = @_;
+	my $options = JSON::PP::encode_json({ turn_repairs_off($version) });
 
 	query($node, "CREATE TABLE $name (id int PRIMARY KEY, email text)");
-	query($node, "CALL kafka.create_pipeline('$name', 'kafka', tables => '{$name}')");
+	query($node, "CALL kafka.create_pipeline('$name', 'kafka', tables => '{$name}', options => '$options')");
 	query($node, qq(SELECT kafka.set_table('$name', '$name', '{"mask": {"email": "omit"}}'))) if $version ne '1.0';
 	settle($node, $name);    # or the first snapshot may send the row too
 	query($node, "INSERT INTO $name VALUES (1, 'secret')");
@@ -516,6 +589,8 @@ sub update_from
 	query($node, "INSERT INTO $backlog $more_rows");
 	query($node, "SELECT kafka.produce('$tag', '$_', pipeline => '$backlog')") foreach 1, 2;
 	leave_differing_topic($node, "${tag}_masked", $version);
+	leave_state_of_2_0($node, $tag) if $version ge '2.0';
+	use_options(turn_repairs_off($version));
 	leave_state_of_1_3($node, $tag) if $version ge '1.3';
 	my $forgetful = $version ge '1.4' && leave_state_of_1_4($node, $tag);
 	leave_state_of_1_5($node, $tag) if $version ge '1.5';
@@ -527,6 +602,7 @@ sub update_from
 			  . "INSERT INTO $copied SELECT n, repeat('x', 300) FROM generate_series(1, $snapshot_rows) n");
 		push @sessions, $version eq '1.1' ? interrupt_snapshot($node, $copied, {}) : leave_state_of_1_2($node, $tag);
 	}
+	use_options();
 	foreach my $name (@interrupted)
 	{
 		my @interruption = @{ $interruptions{$name} };
@@ -562,6 +638,7 @@ sub update_from
 	continue_state_of_1_5($node, $tag) if $version ge '1.5';
 	continue_state_of_1_6($node, $tag) if $version ge '1.6';
 	continue_state_of_1_7($node, $tag) if $version ge '1.7';
+	continue_state_of_2_0($node, $tag) if $version ge '2.0';
 	query($node, "SELECT kafka.produce('$tag', '3', pipeline => '$backlog')");
 	send_more($node, $backlog_rows + 2, @pipelines);
 	$node->restart;

@@ -1,4 +1,4 @@
-# Updates relays that the binaries of 1.4 to 1.8 have made. Nothing is lost, repeated, compared or copied again.
+# Updates relays that the binaries of 1.4 to 2.0 have made. Nothing is lost, repeated, compared or copied again.
 # "make updates" and "test/run/releases relay" build those binaries and run this file.
 use strict;
 use warnings;
@@ -263,7 +263,7 @@ sub prepare_own_role
 	return "CALL kafka.create_relay('$name', " . quote(address_of($source) . ' user=relay') . ')';
 }
 
-# The relay goes on with the objects of 1.8. With older ones it applies nothing until the script has run.
+# The relay goes on with the objects of 1.8 or later. With older ones it applies nothing until the script has run.
 sub run_awaited_script
 {
 	my $goes_on = $version ge '1.8';
@@ -288,12 +288,15 @@ sub run_awaited_script
 	return relay_becomes($relay, qr/^running\|\|/, 'the script ends that request');
 }
 
-foreach my $released (qw(1.5 1.6 1.7 1.8))
+# The test reads the relay's copies, which only releases before 2.0 store by default.
+foreach my $released (qw(1.5 1.6 1.7 1.8 2.0))
 {
 	subtest "a relay of $released with a role of its own" => sub {
 		start_servers('updated_role_' . $released =~ tr/./_/r, $released);
+		my $store = $released ge '2.0' ? q(, options => '{"store": true}') : '';
+
 		update_running_relay(
-			sub { query($relay, prepare_own_role()); create_pipeline($relay, $name, options => $_[0]) },
+			sub { query($relay, prepare_own_role() =~ s/\)$/$store)/r); create_pipeline($relay, $name, options => $_[0]) },
 			\&run_awaited_script);
 	};
 }
@@ -378,7 +381,7 @@ sub adopt_with_new_binaries
 
 sub call_as_administrator { return "CALL kafka.create_relay('$name', " . quote(address_of($source)) . ')'; }
 
-foreach my $released (qw(1.6 1.7 1.8))
+foreach my $released (qw(1.6 1.7 1.8 2.0))
 {
 	my $tag = $released =~ tr/./_/r;
 
@@ -484,6 +487,55 @@ SQL
 	keeps_old_defaults();
 	wait_until { !@{ fold_topic("$name.public.emptied") } } "today's defaults to delete the key";
 	$_->stop foreach $relay, $source;
+};
+
+# Leaves a relay of 2.0 with its defaults, so that it stores no rows. Of three pipelines one runs, one is paused with a
+# backlog and owes a repair, and one is dropped. $replace goes on with the binaries of this version.
+sub update_with_defaults_of_2_0
+{
+	my ($tag, $replace) = @_;
+
+	start_servers($tag, '2.0');
+	my $create = join ';', call_as_administrator(),
+	  map {qq(CALL kafka.create_pipeline('$_', 'kafka', options => '{"include": ".*", "topic_partitions": 1}'))} $name,
+	  "${name}_paused";
+
+	query($source, 'CREATE TABLE orders (id serial PRIMARY KEY); CREATE TABLE emptied (id int PRIMARY KEY);'
+		  . 'INSERT INTO orders DEFAULT VALUES; INSERT INTO emptied VALUES (1)');
+	query($relay, $create);
+	create_pipeline($relay, "${name}_dropped", tables => ['orders']);
+	catch_up($relay);
+	query($relay, "CALL kafka.drop_pipeline('${name}_dropped'); CALL kafka.pause('${name}_paused')");
+	await_notes($source);
+	query($source, 'INSERT INTO orders DEFAULT VALUES; TRUNCATE emptied');
+	wait_until { !@{ fold_topic("$name.public.emptied") } } 'the repair by 2.0';
+	is_still_old();
+
+	$replace->($create);
+	await_new_source();
+	is(state($relay, "${name}_paused"), 'stopped', 'the pipeline is still paused');
+	query($relay, "CALL kafka.resume('${name}_paused')");
+	query($source, 'INSERT INTO orders DEFAULT VALUES');
+	catch_up($relay);
+	is_deeply([ values_of('after.id', consume("$_.public.orders")) ], [ 1 .. 3 ], "$_ has sent each row once")
+	  foreach $name, "${name}_paused";
+	wait_until { !query($relay, 'SELECT count(*) FROM kafka.warnings') } 'the repair that was owed';
+	is_deeply(fold_topic("${name}_paused.public.emptied"), [], 'the repair has deleted the truncated key');
+	is(query($relay, $list_old_defaults), '"auto"|kafka|{}', 'the relay has no old default');
+	is(query($relay, 'SELECT DISTINCT old_defaults FROM kafka.pipeline'), '{}', 'the pipelines have none either');
+	is(query($relay, q(SELECT sum(pg_relation_size("table")) FROM kafka.relay_table)), 0, 'the relay has no rows');
+	$_->stop foreach $relay, $source;
+	return;
+}
+
+subtest 'the disk of a relay of 2.0 without options' => \&update_with_defaults_of_2_0, 'kept_2_0', sub {
+	crash($relay);
+	start_new_binaries();
+};
+
+subtest 'a lost relay of 2.0 without options' => \&update_with_defaults_of_2_0, 'lost_2_0', sub {
+	lose_relay($relay, $source, keeps_pauses => 1);
+	adopt_with_new_binaries(@_);
 };
 
 # The answers of 1.6 say nothing of heartbeats, so only its moving position shows that it runs. After a switch of the
@@ -723,7 +775,7 @@ INSERT INTO rewritten VALUES (1, 1);
 SQL
 	create_relay($relay, $name, $source, q(options => '{"store": false, "confirm": "kafka"}'));
 	create_pipeline($relay, "${name}_docs", tables => ['docs'], options => { toast => 'fetch' });
-	create_pipeline($relay, "${name}_rewritten", tables => ['rewritten']);
+	create_pipeline($relay, "${name}_rewritten", tables => ['rewritten'], options => { auto_repair => 'off' });
 	catch_up($relay);
 
 	# Only a comparison can tell that the values have changed, and a paused pipeline makes none.
@@ -769,7 +821,8 @@ SQL
 	return;
 }
 
-subtest "a relay of $_ that stores nothing, amid a snapshot" => \&update_amid_snapshot, $_ foreach qw(1.6 1.7 1.8);
+subtest "a relay of $_ that stores nothing, amid a snapshot" => \&update_amid_snapshot, $_
+  foreach qw(1.6 1.7 1.8 2.0);
 
 subtest 'a relay of 1.7 with "store": "auto" that has released its source' => sub {
 	my $list_modes = 'SELECT "table", is_automatic, is_stored, source_bytes FROM kafka.relay_table ORDER BY 1';
@@ -906,7 +959,9 @@ END
 	$container->start;
 	$container->log_shows(qr/agree with the file/, 'this version needs no permission for the same file');
 	await_new_source() unless $role;
-	query($relay, "CALL kafka.resume('$name')") if $interrupt eq 'kill_all';
+
+	# From 2.0 on the notes have the pause.
+	query($relay, "CALL kafka.resume('$name')") if $interrupt eq 'kill_all' || $version ge '2.0';
 	query($source, $insert);
 	catch_up($relay);
 	is(extension_version($relay), $current, 'the catalog is that of this version');
@@ -923,19 +978,23 @@ END
 	my $plan = $container->run_script(['plan']);
 	like($plan, qr/^0: (?!.*set by SQL).*^Nothing would change/ms, 'the plan has no change');
 	is(join(' ', sort keys %{ { map { $_ => 1 } $plan =~ /earlier release .*?value: (\w+)/g } }),
-		'auto_delete children compact_topics generated_columns set_replica_identity', 'the plan lists the old defaults');
+		$version ge '2.0' ? '' : 'auto_delete children compact_topics generated_columns set_replica_identity',
+		'the plan lists the old defaults');
 	$container->health_becomes(qr/^0: healthy/, 'the container is healthy');
 	$container->kill_all;
 	return $source->stop;
 }
 
-foreach my $released (qw(1.7 1.8))
+foreach my $released (qw(1.7 1.8 2.0))
 {
 	subtest "the volume of a container of $released with a file" => \&update_container, $released, 'kill_all';
 	subtest "a lost container of $released with a file"          => \&update_container, $released, 'lose_volume';
 }
-subtest "a source that a container of 1.8 has prepared: $_" => \&update_container, '1.8', $_, 'reader'
-  foreach qw(kill_all lose_volume);
+foreach my $released (qw(1.8 2.0))
+{
+	subtest "a source that a container of $released has prepared: $_" => \&update_container, $released, $_, 'reader'
+	  foreach qw(kill_all lose_volume);
+}
 
 # By variables, 1.8 has stored all tables, and has confirmed what its disk had. So only a volume that is kept can have a
 # backlog.
