@@ -23,11 +23,28 @@ typedef enum TkCheckpointState
 
 #define TK_CHECKPOINT_STATES (TK_CHECKPOINT_COMMITTED + 1)
 
+/* The place of an outbox's existing event in the order of sending.  The fields are compared one after the other. */
+typedef struct TkEventRank
+{
+	uint64_t	value;			/* of the column that gives the order */
+	uint64_t	xid;			/* the row's xmin */
+	uint64_t	place;			/* its partition, block and offset */
+} TkEventRank;
+
+/* How far the existing events of an outbox have been sent: see snapshot/events.c */
+typedef struct TkEventCursor
+{
+	uint64_t	last;			/* the number of the outbox's last snapshot; 0: no outbox is being sent in order */
+	uint64_t	column;			/* the attnum of the column that gives the order; 0: the age gives it */
+	TkEventRank rank;			/* the events up to this one are sent */
+} TkEventCursor;
+
 /* How far existing rows have been copied: see snapshot/scan.c */
 typedef struct TkCopied
 {
 	int64_t		number;			/* the tables with lower numbers are done; 0: none was ever copied … */
-	int64_t		block;			/* … and of this one the blocks before */
+	int64_t		block;			/* … and of this one the blocks before; or so many events, if the next field is set */
+	TkEventCursor events;
 } TkCopied;
 
 typedef struct TkCheckpoint

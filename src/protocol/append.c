@@ -619,6 +619,8 @@ tk_append_progress(int64_t checkpoint_id, bool start)
 	char		value[1024];
 	size_t		len;
 
+	_Static_assert(sizeof(progress.events) == sizeof(TkEventCursor), "the progress record has the whole cursor");
+
 	memcpy(progress.uuid, p->remembered.uuid, sizeof(progress.uuid));
 	progress.system_identifier = p->remembered.system_identifier;
 	progress.database = p->remembered.database;
@@ -631,6 +633,7 @@ tk_append_progress(int64_t checkpoint_id, bool start)
 	progress.start = start;
 	progress.snapshot_number = checkpoint.copied.number;
 	progress.snapshot_block = checkpoint.copied.block;
+	memcpy(progress.events, &checkpoint.copied.events, sizeof(progress.events));
 	if (p->relayed != NULL)
 	{
 		if (p->relayed->highest_lsn < checkpoint.end_lsn + p->lsn_shift)

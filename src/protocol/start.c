@@ -638,8 +638,9 @@ decide(void)
 	tk_append_init(instances[1], held + 1, rows.next_attempt, held_end);
 	if (found != NULL && strcmp(found->uuid, mine.uuid) == 0)
 	{
-		TkCopied	copied = {found->snapshot_number, found->snapshot_block};
+		TkCopied	copied = {.number = found->snapshot_number,.block = found->snapshot_block};
 
+		memcpy(&copied.events, found->events, sizeof(copied.events));
 		tk_append_copied(&copied, 0);
 	}
 	if (found != NULL && tk_pipeline->relayed != NULL)

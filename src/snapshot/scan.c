@@ -139,7 +139,7 @@ next_block(const TkCopiedTable *table)
 static void
 pass_table(TkCopiedTable *table, XLogRecPtr horizon)
 {
-	TkCopied	copied = {table->number + 1, 0};
+	TkCopied	copied = {.number = table->number + 1};
 
 	pg_atomic_write_u32(&tk_pipeline->entry->copied_table, 0);
 	tk_append_copied(&copied, horizon);
@@ -167,7 +167,7 @@ copy_blocks(TkCopiedTable *table, Relation rel, TkChunk *chunk)
 {
 	BlockNumber block = next_block(table);
 	BlockNumber end = RelationGetNumberOfBlocks(rel);
-	TkCopied	copied;
+	TkCopied	copied = {0};
 
 	tk_begin_positions(table->number, chunk->position);
 	report_beginning(table, block, end);

@@ -337,7 +337,7 @@ copy_block(int table, int64_t block)
 {
 	uint32_t	snapshot = visible_transactions();
 	uint64_t	horizon = sim.wal_end;
-	TkCopied	copied = {sim.catalog.tables[table].number, block + 1};
+	TkCopied	copied = {.number = sim.catalog.tables[table].number,.block = block + 1};
 	int			first = (int) (table * BLOCKS + block) * BLOCK_ROWS;
 
 	sim.copy_unseen &= ~snapshot;
@@ -370,7 +370,7 @@ tk_is_copying(void)
 static void
 leave_table(const TkSnapshot *snapshot)
 {
-	TkCopied	next = {snapshot->number + 1, 0};
+	TkCopied	next = {.number = snapshot->number + 1};
 
 	tk_append_copied(&next, 0);
 	sim.finishing.newest.number = next.number;

@@ -79,6 +79,12 @@ a_copy_makes_another_version(void)
 	(void) tk_progress_format(&p, text, sizeof(text));
 	CHECK_BYTES(text, 12, "{\"version\":3", 12);
 	CHECK_STR(strstr(text, "1600"), "1600},\"source_lsn\":\"0/1A\",\"highest_lsn\":\"2/1B\"}");
+
+	p.events[0] = 9;
+	p.events[4] = 0xA0001;
+	(void) tk_progress_format(&p, text, sizeof(text));
+	CHECK_BYTES(text, 12, "{\"version\":4", 12);
+	CHECK_STR(strstr(text, "2/1B"), "2/1B\",\"events\":\"9/0/0/0/A0001\"}");
 }
 
 static void
@@ -105,6 +111,7 @@ check_round_trip(const TkProgress *p)
 	CHECK_INT(q.snapshot_number, p->snapshot_number);
 	CHECK_INT(q.snapshot_block, p->snapshot_block);
 	CHECK(q.source_lsn == p->source_lsn && q.highest_lsn == p->highest_lsn);
+	CHECK(memcmp(q.events, p->events, sizeof(q.events)) == 0);
 }
 
 static void
@@ -129,6 +136,7 @@ what_is_written_is_read_back(void)
 	p.snapshot_number = INT64_MAX;
 	p.snapshot_block = INT64_MAX;
 	p.source_lsn = p.highest_lsn = UINT64_MAX;
+	memset(p.events, 0xFF, sizeof(p.events));
 	memset(p.prefix, '-', TK_PREFIX_MAX);
 	p.prefix[TK_PREFIX_MAX] = '\0';
 	check_round_trip(&p);
@@ -201,8 +209,8 @@ an_edited_record_is_refused(void)
 
 	CHECK(!parses("", why, sizeof(why)));
 	CHECK(!parses("{}", why, sizeof(why)));
-	CHECK(!parses("{\"version\":4,\"uuid\":\"x\"}", why, sizeof(why)));
-	CHECK_STR(why, "the progress record has format version 4, this build knows 3");
+	CHECK(!parses("{\"version\":5,\"uuid\":\"x\"}", why, sizeof(why)));
+	CHECK_STR(why, "the progress record has format version 5, this build knows 4");
 }
 
 int

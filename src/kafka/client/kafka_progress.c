@@ -59,6 +59,15 @@ is_valid_prefix(const char *prefix, size_t len)
 	return true;
 }
 
+/* Returns the oldest version of the format that has room for all fields. */
+static int
+choose_version(const TkProgress *progress)
+{
+	if (progress->events[0] != 0)
+		return 4;
+	return progress->highest_lsn != 0 ? 3 : progress->snapshot_number != 0 ? 2 : 1;
+}
+
 /*
  * Returns 0 if the prefix has characters that Kafka doesn't allow in names.
  * So nothing in the text needs to be escaped.
@@ -66,10 +75,12 @@ is_valid_prefix(const char *prefix, size_t len)
 size_t
 tk_progress_format(const TkProgress *progress, char *value, size_t size)
 {
-	int			version = progress->highest_lsn != 0 ? 3 : progress->snapshot_number != 0 ? 2 : 1;
+	int			version = choose_version(progress);
+	const uint64_t *words = progress->events;
 	int			len;
 	char		copied[80] = "";
 	char		relayed[96] = "";
+	char		events[128] = "";
 
 	if (!is_valid_prefix(progress->prefix, strlen(progress->prefix)))
 		return 0;
@@ -80,14 +91,17 @@ tk_progress_format(const TkProgress *progress, char *value, size_t size)
 		snprintf(relayed, sizeof(relayed), ",\"source_lsn\":\"%X/%X\",\"highest_lsn\":\"%X/%X\"",
 				 (unsigned) (progress->source_lsn >> 32), (unsigned) progress->source_lsn,
 				 (unsigned) (progress->highest_lsn >> 32), (unsigned) progress->highest_lsn);
+	if (version > 3)
+		snprintf(events, sizeof(events), ",\"events\":\"%" PRIX64 "/%" PRIX64 "/%" PRIX64 "/%" PRIX64 "/%" PRIX64 "\"",
+				 words[0], words[1], words[2], words[3], words[4]);
 	len = snprintf(value, size,
 				   "{\"version\":%d,\"uuid\":\"%s\",\"system_identifier\":\"%" PRIu64 "\",\"database\":%" PRIu32
 				   ",\"timeline\":%" PRIu32 ",\"instance\":\"%" PRIu64 "\",\"checkpoint\":%" PRId64
-				   ",\"end_lsn\":\"%X/%X\",\"prefix\":\"%s\",\"pool_size\":%d,\"start\":%s%s%s}",
+				   ",\"end_lsn\":\"%X/%X\",\"prefix\":\"%s\",\"pool_size\":%d,\"start\":%s%s%s%s}",
 				   version, progress->uuid, progress->system_identifier, progress->database,
 				   progress->timeline, progress->instance, progress->checkpoint,
 				   (unsigned) (progress->end_lsn >> 32), (unsigned) progress->end_lsn, progress->prefix,
-				   progress->pool_size, progress->start ? "true" : "false", copied, relayed);
+				   progress->pool_size, progress->start ? "true" : "false", copied, relayed, events);
 	return len > 0 && (size_t) len < size ? (size_t) len : 0;
 }
 
@@ -249,6 +263,15 @@ tk_progress_parse(const char *value, size_t len, TkProgress *progress, char *why
 	{
 		progress->source_lsn = scan_lsn(&s, ",\"source_lsn\":\"");
 		progress->highest_lsn = scan_lsn(&s, "\",\"highest_lsn\":\"");
+		scan(&s, "\"");
+	}
+	if (version > 3)
+	{
+		for (int i = 0; i < TK_PROGRESS_EVENT_WORDS; i++)
+		{
+			scan(&s, i == 0 ? ",\"events\":\"" : "/");
+			progress->events[i] = scan_number(&s, 16, UINT64_MAX, "a position in an outbox");
+		}
 		scan(&s, "\"");
 	}
 	scan(&s, "}");

@@ -14,10 +14,11 @@
 #include "kafka/kafka_result.h"
 #include "kafka/kafka_wait.h"
 
-#define TK_PROGRESS_VERSION		3	/* with a relay's positions; 2: only with a snapshot's; 1: with neither */
+#define TK_PROGRESS_VERSION		4	/* 3 lacks an outbox's position, 2 also a relay's, and 1 also a snapshot's */
 #define TK_PROGRESS_KEY			"progress"	/* a single key, so that compaction keeps the newest record */
 #define TK_PREFIX_MAX			180 /* longest transactional_id_prefix, in bytes */
 #define TK_POOL_MAX				1000	/* most transactional ids of a pipeline; a start fences all of them */
+#define TK_PROGRESS_EVENT_WORDS	5
 
 typedef struct TkProgress
 {
@@ -35,6 +36,7 @@ typedef struct TkProgress
 	int64_t		snapshot_block; /* its blocks before this one are in Kafka */
 	uint64_t	source_lsn;		/* Kafka has all transactions of a relay's source up to here; 0 = not known */
 	uint64_t	highest_lsn;	/* no record has a higher position; 0 = the pipeline is not a relay's */
+	uint64_t	events[TK_PROGRESS_EVENT_WORDS];	/* the position in an outbox's snapshot; all 0 = none */
 } TkProgress;
 
 /*
