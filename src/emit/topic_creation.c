@@ -104,18 +104,23 @@ tk_order_planned_topics(const List *plans)
 	}
 }
 
-void
-tk_log_created_topic(const TkTopicPlan *plan)
+int
+tk_errdetail_plan_costs(const TkTopicPlan *plan)
 {
 	StringInfoData costs;
 	ListCell   *lc;
 
-	if (plan->survey.exists)
-		return;
 	initStringInfo(&costs);
 	foreach(lc, tk_list_plan_costs(plan))
 		appendStringInfo(&costs, "%s%s.", costs.len > 0 ? " " : "", (const char *) lfirst(lc));
-	ereport(LOG,
-			(errmsg("pipeline \"%s\" created topic \"%s\"", tk_pipeline->name, plan->survey.topic),
-			 costs.len > 0 ? errdetail_internal("%s", costs.data) : 0));
+	return costs.len > 0 ? errdetail_internal("%s", costs.data) : 0;
+}
+
+void
+tk_log_created_topic(const TkTopicPlan *plan)
+{
+	if (!plan->survey.exists)
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" created topic \"%s\"", tk_pipeline->name, plan->survey.topic),
+				 tk_errdetail_plan_costs(plan)));
 }

@@ -21,6 +21,9 @@ extern const TkTopicPlan *tk_create_topic(const char *topic, TkTopicWish wish, c
  */
 extern void tk_order_planned_topics(const List *plans);
 
+/* Adds what the topic goes without as the detail of an ereport(). */
+extern int	tk_errdetail_plan_costs(const TkTopicPlan *plan);
+
 /* Tells the log of a new topic, and what it goes without. */
 extern void tk_log_created_topic(const TkTopicPlan *plan);
 

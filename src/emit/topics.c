@@ -29,6 +29,7 @@
 #include "base/clock.h"
 #include "base/pg_compat.h"
 #include "base/process.h"
+#include "emit/blank_topics.h"
 #include "emit/skips.h"
 #include "emit/tag_holders.h"
 #include "emit/topic_batches.h"
@@ -401,6 +402,78 @@ tk_is_compacted_by_default(const TkTopicRoute *route, Oid relid)
 	return route->keeps_history && tk_chooses_cleanup(tk_pipeline->options, tk_table_entry(relid));
 }
 
+/* Among the tables that share a topic, the first with options for its creation decides.  Needs a transaction. */
+static TkTopicWish
+wish_for_table_route(const TkTopicRoute *route)
+{
+	const ChosenTopic *chosen = hash_search(chosen_topics, route->to.topic, HASH_FIND, NULL);
+	Oid			creator = route->user;
+	bool		is_shared = false;
+
+	for (int i = chosen != NULL ? list_length(chosen->tables) - 1 : -1; i >= 0; i--)
+	{
+		Oid			other = list_nth_oid(chosen->tables, i);
+
+		is_shared |= other != route->user;
+		if (tk_has_topic_options(tk_table_entry(other)))
+			creator = other;
+	}
+	return tk_wish_for_table_topic(tk_make_sent_table(tk_pipeline->definition, creator, tk_table_entry(creator)), is_shared);
+}
+
+/* While a transaction is decoded, this goes by the catalog at the time of the change. */
+static TkTopicWish
+wish_for_route(const TkTopicRoute *route)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	TkTopicWish wish;
+
+	if (!OidIsValid(route->user))
+		return tk_wish_for_topic(tk_pipeline->definition, tk_pipeline->options, route->to.topic);
+	if (IsTransactionState())
+		return wish_for_table_route(route);
+	tk_transaction_begin();
+	MemoryContextSwitchTo(caller);
+	wish = wish_for_table_route(route);
+	tk_transaction_commit();
+	MemoryContextSwitchTo(caller);
+	return wish;
+}
+
+/*
+ * Gives the blank ones among these topics the settings of a new topic, and replaces their entries in "settings".  Only a
+ * topic that this process has found, and hasn't used yet, can be blank.
+ */
+static void
+set_up_blank_topics(TkTopicRoute **asked, TkTopicSettings *settings, int n)
+{
+	MemoryContext planning = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka topic plans",
+												   ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(planning);
+	List	   *names = NIL;
+
+	for (int i = 0; i < n; i++)
+	{
+		if (!asked[i]->asked && asked[i]->to.partitions > 0 && settings[i].cleanup != TK_CLEANUP_UNKNOWN &&
+			!settings[i].has_own)
+			names = lappend(names, asked[i]->to.topic);
+	}
+	names = tk_find_blank_topics(names);
+	for (int i = 0; i < n; i++)
+	{
+		TkTopicSurvey topic = {.topic = asked[i]->to.topic};
+		const TkTopicPlan *plan;
+
+		if (!list_member_ptr(names, topic.topic) || (plan = tk_set_up_blank_topic(&topic, wish_for_route(asked[i]))) == NULL)
+			continue;
+		note_plan(asked[i], plan);
+		asked[i]->to.partitions = Max(asked[i]->to.partitions, topic.partitions);
+		settings[i] = topic.settings;
+	}
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(planning);
+}
+
 /*
  * Asks for the topics' max.message.bytes.  If Kafka doesn't tell, only the broker's
  * refusal of a record will.
@@ -427,6 +500,8 @@ ask_limits(TkTopicRoute **asked, int n)
 				(errmsg("pipeline \"%s\" can't ask for the limits of its topics: %s",
 						NameStr(tk_pipeline->entry->name), error.message),
 				 errdetail("A record that is too large for its topic is noticed only when Kafka refuses it.")));
+	if (status == TK_KAFKA_OK && tk_pipeline->options->create_topics)
+		set_up_blank_topics(asked, limits, n);
 	for (int i = 0; i < n; i++)
 	{
 		static bool said = false;
@@ -477,16 +552,18 @@ batches_too_large(const TkTopicRoute *route)
 static void
 ask_all_limits(void)
 {
-	HASH_SEQ_STATUS status;
-	TkTopicRoute *route;
+	List	   *existing = tk_list_existing_routes();
 	TkTopicRoute *asked[LIMITS_AT_A_TIME];
 	int			n = 0;
 	bool		renew = false;
+	HASH_SEQ_STATUS status;
+	TkTopicRoute *route;
+	ListCell   *lc;
 
-	hash_seq_init(&status, routes);
-	while ((route = hash_seq_search(&status)) != NULL)
+	foreach(lc, existing)
 	{
-		if (!route->exists || route->asked)
+		route = lfirst(lc);
+		if (route->asked)
 			continue;
 		asked[n++] = route;
 		if (n == LIMITS_AT_A_TIME)
@@ -497,6 +574,7 @@ ask_all_limits(void)
 	}
 	if (n > 0)
 		ask_limits(asked, n);
+	list_free(existing);
 
 	hash_seq_init(&status, routes);
 	while ((route = hash_seq_search(&status)) != NULL)
@@ -531,44 +609,6 @@ note_problem(TkTopicRoute *route, char *problem)
 	route->problem = problem == NULL ? NULL : MemoryContextStrdup(tk_pipeline->context, problem);
 	if (problem != NULL)
 		pfree(problem);
-}
-
-/* Among the tables that share a topic, the first with options for its creation decides.  Needs a transaction. */
-static TkTopicWish
-wish_for_table_route(const TkTopicRoute *route)
-{
-	const ChosenTopic *chosen = hash_search(chosen_topics, route->to.topic, HASH_FIND, NULL);
-	Oid			creator = route->user;
-	bool		is_shared = false;
-
-	for (int i = chosen != NULL ? list_length(chosen->tables) - 1 : -1; i >= 0; i--)
-	{
-		Oid			other = list_nth_oid(chosen->tables, i);
-
-		is_shared |= other != route->user;
-		if (tk_has_topic_options(tk_table_entry(other)))
-			creator = other;
-	}
-	return tk_wish_for_table_topic(tk_make_sent_table(tk_pipeline->definition, creator, tk_table_entry(creator)), is_shared);
-}
-
-/* While a transaction is decoded, this goes by the catalog at the time of the change. */
-static TkTopicWish
-wish_for_route(const TkTopicRoute *route)
-{
-	MemoryContext caller = CurrentMemoryContext;
-	TkTopicWish wish;
-
-	if (!OidIsValid(route->user))
-		return tk_wish_for_topic(tk_pipeline->definition, tk_pipeline->options, route->to.topic);
-	if (IsTransactionState())
-		return wish_for_table_route(route);
-	tk_transaction_begin();
-	MemoryContextSwitchTo(caller);
-	wish = wish_for_table_route(route);
-	tk_transaction_commit();
-	MemoryContextSwitchTo(caller);
-	return wish;
 }
 
 static void

@@ -12,6 +12,7 @@
 #include "kafka/kafka_settings.h"
 
 #define POLICY "cleanup.policy"
+#define MIN_LAG "min.compaction.lag.ms"
 
 /* Kafka writes "unlimited" as the largest number.  A sum of a few times below this one can't overflow. */
 #define CENTURY_MS INT64_C(3155760000000)
@@ -26,7 +27,7 @@ static const struct
 	{"min.insync.replicas", offsetof(TkTopicSettings, min_insync), 0},
 	{"retention.ms", offsetof(TkTopicSettings, retention_ms), -1},
 	{"retention.bytes", offsetof(TkTopicSettings, retention_bytes), -1},
-	{"min.compaction.lag.ms", offsetof(TkTopicSettings, min_lag_ms), 0},
+	{MIN_LAG, offsetof(TkTopicSettings, min_lag_ms), 0},
 	{"max.compaction.lag.ms", offsetof(TkTopicSettings, max_lag_ms), 0},
 	{"delete.retention.ms", offsetof(TkTopicSettings, tombstone_ms), 0},
 	{"segment.ms", offsetof(TkTopicSettings, segment_ms), 0}
@@ -57,6 +58,7 @@ tk_note_topic_setting(TkTopicSettings *settings, const char *name, size_t name_l
 		settings->cleanup = strstr(text, "compact") != NULL ? TK_CLEANUP_COMPACT : TK_CLEANUP_DELETE;
 		settings->deletes = strstr(text, "delete") != NULL;
 	}
+	settings->has_min_lag |= is_named(name, name_len, MIN_LAG);
 	for (int i = 0; i < TK_TOPIC_SETTINGS - 1; i++)
 	{
 		int64_t		number;
@@ -66,6 +68,17 @@ tk_note_topic_setting(TkTopicSettings *settings, const char *name, size_t name_l
 		number = strtoll(text, NULL, 10);
 		*(int64_t *) ((char *) settings + numbers[i].offset) = number > numbers[i].least ? number : numbers[i].least;
 	}
+}
+
+bool
+tk_are_same_settings(const TkTopicSettings *a, const TkTopicSettings *b)
+{
+	for (int i = 0; i < TK_TOPIC_SETTINGS - 1; i++)
+	{
+		if (memcmp((const char *) a + numbers[i].offset, (const char *) b + numbers[i].offset, sizeof(int64_t)) != 0)
+			return false;
+	}
+	return a->cleanup == b->cleanup && a->deletes == b->deletes;
 }
 
 bool

@@ -22,6 +22,8 @@ typedef struct TkTopicSettings
 {
 	TkCleanup	cleanup;
 	bool		deletes;		/* the policy has "delete" */
+	bool		has_own;		/* one of the told settings is the topic's own, and no default of the brokers */
+	bool		has_min_lag;	/* the broker knows min.compaction.lag.ms, whose default is zero */
 	int64_t		max_batch;		/* max.message.bytes */
 	int64_t		min_insync;		/* min.insync.replicas */
 	int64_t		retention_ms;	/* negative: unlimited */
@@ -40,6 +42,9 @@ extern const char *tk_name_topic_setting(int i);
 /* Takes one entry of a broker's answer.  Other names, and a value of NULL, change nothing. */
 extern void tk_note_topic_setting(TkTopicSettings *settings, const char *name, size_t name_len, const char *value,
 								  size_t len);
+
+/* Do both have the same policy and the same numbers? */
+extern bool tk_are_same_settings(const TkTopicSettings *a, const TkTopicSettings *b);
 
 /*
  * May retention remove the last record of a key?  With "delete" in the policy it may, unless both of its limits are

@@ -2,18 +2,24 @@
  * topic_plan.c
  *	  Finds the settings with which a cluster creates a topic.
  *
- * Each hosted cluster refuses, caps or ignores other settings, and only a rebuild alters a topic.  So the settings are
- * found by requests that only validate, whose answers have the settings that the topic would get.
+ * Each hosted cluster refuses, caps or ignores other settings, and only a rebuild alters a topic that has records.  So
+ * the settings are found by requests that only validate, whose answers have the settings that the topic would get.
  *
  * 1. The first request has only the user's options.  Its answer tells the cluster's defaults.
  * 2. The next one adds all extras that improve on those defaults.  No extra lowers a default or replaces a setting of
  *	  the user.  If the defaults are not told, an extra could do harm, so the topic gets none that depends on them.
  * 3. If that request is refused, or its answer lacks an extra, the extras are added one by one.
  *
+ * Redpanda answers each such request with its defaults.  So the first answer that differs from its question is followed
+ * by a question with an odd retention.  If that gets the same answer, only the error codes count from then on, and the
+ * worker reads the settings back from the new topic (emit/topics.c).  The same holds for a topic that exists, because
+ * the answer to an alteration has no settings.
+ *
  * Compaction and its least lag are one extra, so no topic is compacted without its history.
  */
 #include "postgres.h"
 
+#include "kafka/wire/kafka_admin.h"
 #include "topics/topic_plan.h"
 
 #define BIT(extra) (1U << (extra))
@@ -25,13 +31,17 @@
 #define IN_SYNC 2
 #define MAX_MESSAGE_BYTES INT64CONST(8388608)	/* the most that Confluent Cloud allows on all clusters */
 
-#define WEEK_MS INT64CONST(604800000)
-#define SEGMENT_MIN_MS INT64CONST(1000)
+#define DAY_MS INT64CONST(86400000)
+#define WEEK_MS (7 * DAY_MS)
+
+/* No cluster has this retention as its default. */
+#define ODD_RETENTION_MS (WEEK_MS - 13)
 
 /* Some write "unlimited" as a large number.  This is a century. */
 #define UNLIMITED_MS (WEEK_MS * 5200)
 
 #define MIN_LAG "min.compaction.lag.ms"
+#define MIN_IN_SYNC "min.insync.replicas"
 
 #define LOSES_ROWS "rows that don't change expire with the brokers' retention"
 
@@ -71,11 +81,14 @@ choose_tombstone_time(const TkTopicPlan *plan)
 	return Max(choose_history(plan), WEEK_MS);
 }
 
-/* The cleaner takes only whole segments, and never the newest.  A week of history has a segment for each day. */
+/*
+ * The cleaner takes only whole segments, and never the newest.  A week of history has a segment for each day.  So has a
+ * shorter one, because its segments wait for the cleaner for days too.
+ */
 static int64
 choose_segment_time(const TkTopicPlan *plan)
 {
-	return Max(choose_history(plan) / 7, SEGMENT_MIN_MS);
+	return Max(choose_history(plan) / 7, DAY_MS);
 }
 
 static bool
@@ -105,7 +118,7 @@ is_wanted(const TkTopicPlan *plan, TkTopicExtra extra, unsigned others)
 			return plan->wish.given.replication_factor < 0 && is_raised(plan->default_replicas, REPLICAS);
 		case TK_EXTRA_IN_SYNC:
 			return ((others & BIT(TK_EXTRA_REPLICAS)) != 0 || plan->default_replicas >= REPLICAS) &&
-				is_free(plan, "min.insync.replicas") && is_raised(defaults->min_insync, IN_SYNC);
+				is_free(plan, MIN_IN_SYNC) && is_raised(defaults->min_insync, IN_SYNC);
 		case TK_EXTRA_SIZE:
 			return !is_progress && is_free(plan, "max.message.bytes") && is_raised(defaults->max_batch, MAX_MESSAGE_BYTES);
 		case TK_EXTRA_COMPACTION:
@@ -139,7 +152,7 @@ make_spec(const TkTopicPlan *plan, unsigned set)
 	if ((set & BIT(TK_EXTRA_REPLICAS)) != 0)
 		spec.replication_factor = REPLICAS;
 	if ((set & BIT(TK_EXTRA_IN_SYNC)) != 0)
-		add_number(&spec, "min.insync.replicas", IN_SYNC);
+		add_number(&spec, MIN_IN_SYNC, IN_SYNC);
 	if ((set & BIT(TK_EXTRA_SIZE)) != 0)
 		add_number(&spec, "max.message.bytes", MAX_MESSAGE_BYTES);
 	if ((set & COMPACTION) != 0)
@@ -153,7 +166,7 @@ make_spec(const TkTopicPlan *plan, unsigned set)
 		add_number(&spec, "retention.bytes", -1);
 	}
 
-	/* Each cleaning rewrites a partition, so the lags are apart: a week of history is cleaned after ten days. */
+	/* Each cleaning rewrites a partition, so the lags are at least three days apart. */
 	if ((set & BIT(TK_EXTRA_MAX_LAG)) != 0)
 		add_number(&spec, "max.compaction.lag.ms", history + 3 * choose_segment_time(plan));
 	if ((set & BIT(TK_EXTRA_TOMBSTONES)) != 0)
@@ -260,6 +273,50 @@ note_extras(TkTopicPlan *plan, const TkTopicSurvey *answer)
 	choose_extras(plan);
 }
 
+/* Returns the settings that a topic would have with "spec".  A cluster that doesn't tell of the least lag ignores it. */
+static TkTopicSettings
+apply_spec(const TkTopicSettings *told, const TkTopicSpec *spec)
+{
+	TkTopicSettings settings = *told;
+
+	if (told->cleanup == TK_CLEANUP_UNKNOWN)
+		return settings;
+	for (const TkKafkaProperty *each = spec->configs; each < spec->configs + spec->nconfigs; each++)
+	{
+		if (told->has_min_lag || strcmp(each->name, MIN_LAG) != 0)
+			tk_note_topic_setting(&settings, each->name, strlen(each->name), each->value, strlen(each->value));
+	}
+	return settings;
+}
+
+/*
+ * Finds out whether the cluster's answers repeat their questions, and completes an answer that doesn't.  Returns false
+ * if the answer only serves that purpose, and has set the next question then.
+ */
+static bool
+judge_echo(TkTopicPlan *plan, TkTopicSurvey *answer)
+{
+	TkTopicSettings asked = apply_spec(&answer->settings, &plan->survey.spec);
+
+	if (plan->echo == TK_ECHO_DOUBTED)
+	{
+		plan->echo = tk_are_same_settings(&answer->settings, &plan->doubted) ? TK_ECHO_NONE : TK_ECHO_GIVEN;
+		plan->survey.spec = make_spec(plan, plan->tried);
+		return false;
+	}
+	if (plan->echo == TK_ECHO_ASSUMED && !tk_are_same_settings(&answer->settings, &asked))
+	{
+		plan->echo = TK_ECHO_DOUBTED;
+		plan->doubted = answer->settings;
+		plan->survey.spec.nconfigs = 0;
+		add_number(&plan->survey.spec, "retention.ms", ODD_RETENTION_MS);
+		return false;
+	}
+	if (plan->echo == TK_ECHO_NONE)
+		answer->settings = asked;
+	return true;
+}
+
 /* An error that may pass, such as a quota, must not cost a topic its settings.  So it ends the plan as refused. */
 static void
 note_answer(TkTopicPlan *plan, TkTopicSurvey *answer)
@@ -271,8 +328,11 @@ note_answer(TkTopicPlan *plan, TkTopicSurvey *answer)
 		plan->survey.spec = plan->wish.given;
 		plan->taken = 0;
 		plan->is_settled = true;
+		return;
 	}
-	else if (plan->has_defaults)
+	if (!judge_echo(plan, answer))
+		return;
+	if (plan->has_defaults)
 		note_extras(plan, answer);
 	else
 		note_defaults(plan, answer);
@@ -319,6 +379,49 @@ tk_settle_topic_plans(TkRpc *rpc, const List *plans, const TkKafkaWait *wait, Tk
 	}
 	pfree(questions);
 	return status;
+}
+
+/* Fits a wish to a topic that keeps its replicas.  With a higher min.insync.replicas the topic would take no record. */
+static TkTopicWish
+fit_wish_to_replicas(TkTopicWish wish, int replicas)
+{
+	TkTopicSpec given = wish.given;
+
+	wish.given.replication_factor = replicas;
+	wish.given.nconfigs = 0;
+	for (const TkKafkaProperty *each = given.configs; each < given.configs + given.nconfigs; each++)
+	{
+		if (strcmp(each->name, MIN_IN_SYNC) != 0 || strtol(each->value, NULL, 10) <= replicas)
+			tk_add_to_spec(&wish.given, each->name, each->value);
+	}
+	return wish;
+}
+
+TkKafkaStatus
+tk_plan_alteration(TkRpc *rpc, const TkTopicSurvey *topic, TkTopicWish wish, const TkKafkaWait *wait,
+				   TkTopicPlan **settled, TkKafkaError *error)
+{
+	TkTopicPlan *plan = tk_begin_topic_plan(topic->topic, fit_wish_to_replicas(wish, topic->replicas));
+
+	plan->echo = TK_ECHO_NONE;
+	while (!plan->is_settled)
+	{
+		TkTopicSurvey answer = {.topic = topic->topic,.settings = topic->settings,.replicas = topic->replicas};
+
+		if (tk_rpc_alter_topic(rpc, topic->topic, &plan->survey.spec, true, wait, error) == TK_KAFKA_RETRY)
+			return TK_KAFKA_RETRY;
+		answer.may_create = error->cause != TK_CAUSE_AUTHORIZATION;
+		if (error->status != TK_KAFKA_OK && answer.may_create)
+		{
+			if (!tk_may_refuse_setting(error->code))
+				return error->status;
+			answer.refusal_code = error->code;
+			strlcpy(answer.refusal, error->message, sizeof(answer.refusal));
+		}
+		note_answer(plan, &answer);
+	}
+	*settled = plan;
+	return tk_ok(error);
 }
 
 void

@@ -27,6 +27,15 @@ typedef enum TkTopicExtra
 
 #define TK_TOPIC_EXTRAS (TK_EXTRA_PROGRESS + 1)
 
+/* Do the cluster's answers have the settings that were asked for? */
+typedef enum TkEcho
+{
+	TK_ECHO_ASSUMED,			/* no answer has differed from its question */
+	TK_ECHO_DOUBTED,			/* one has, and the next question decides */
+	TK_ECHO_GIVEN,				/* they have, so a difference means that the cluster caps or ignores a setting */
+	TK_ECHO_NONE				/* they have the same settings, whatever was asked for */
+} TkEcho;
+
 typedef struct TkTopicPlan
 {
 	TkTopicWish wish;
@@ -45,6 +54,8 @@ typedef struct TkTopicPlan
 	unsigned	taken;
 	unsigned	tried;			/* those of the next question, which include the taken ones */
 	bool		tries_singly;
+	TkEcho		echo;
+	TkTopicSettings doubted;	/* the answer that has caused TK_ECHO_DOUBTED */
 	const char *refusals[TK_TOPIC_EXTRAS];	/* Kafka's reason; NULL: it has not refused this one */
 } TkTopicPlan;
 
@@ -56,6 +67,14 @@ extern TkTopicPlan *tk_begin_topic_plan(const char *topic, TkTopicWish wish);
  * are as in kafka_rpc.h, and another call goes on where this one has failed.
  */
 extern TkKafkaStatus tk_settle_topic_plans(TkRpc *rpc, const List *plans, const TkKafkaWait *wait, TkKafkaError *error);
+
+/*
+ * Settles a plan for a topic that exists, by alterations that only validate, and returns it in *settled.  "topic" needs
+ * its settings and replicas.  The plan's may_create tells whether the topic may be altered, and its survey.spec what to
+ * set.  Results are as in kafka_rpc.h.
+ */
+extern TkKafkaStatus tk_plan_alteration(TkRpc *rpc, const TkTopicSurvey *topic, TkTopicWish wish, const TkKafkaWait *wait,
+										TkTopicPlan **settled, TkKafkaError *error);
 
 /* Settles a plan for a cluster that can't be asked. */
 extern void tk_settle_plan_blindly(TkTopicPlan *plan);

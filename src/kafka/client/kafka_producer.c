@@ -2051,15 +2051,20 @@ tk_topic_config(TkProducer *p, const char *name, const char *entry, const TkKafk
 	return tk_ok(error);
 }
 
+/* Takes all entries of a broker's answer about a topic. */
 static void
 read_settings(const rd_kafka_ConfigResource_t *resource, TkTopicSettings *settings)
 {
-	for (int i = 0; i < TK_TOPIC_SETTINGS; i++)
+	size_t		n = 0;
+	const rd_kafka_ConfigEntry_t **entries = rd_kafka_ConfigResource_configs(resource, &n);
+
+	for (size_t i = 0; i < n; i++)
 	{
-		const char *name = tk_name_topic_setting(i);
-		const char *value = config_value(resource, name);
+		const char *name = rd_kafka_ConfigEntry_name(entries[i]);
+		const char *value = rd_kafka_ConfigEntry_value(entries[i]);
 
 		tk_note_topic_setting(settings, name, strlen(name), value, value != NULL ? strlen(value) : 0);
+		settings->has_own |= rd_kafka_ConfigEntry_source(entries[i]) == RD_KAFKA_CONFIG_SOURCE_DYNAMIC_TOPIC_CONFIG;
 	}
 }
 

@@ -19,6 +19,9 @@
 #define RESOURCE_TOPIC		2
 #define RESOURCE_BROKER		4
 
+/* The source of a setting that a topic has itself */
+#define SOURCE_TOPIC		1
+
 #define END_TXN_SINCE_4_0	5
 
 /* Before version 2.1 librdkafka knows no higher versions of these requests. */
@@ -30,9 +33,6 @@
 #define LIBRDKAFKA_2_11_1	0x020b01ff
 #define BATCHES_PRODUCE		3
 #define BATCHES_FETCH		4
-
-/* Up to version 2.16 at least, librdkafka knows only version 0 of AddPartitionsToTxn. */
-#define LIBRDKAFKA_2_17		0x02110000
 
 
 /*
@@ -84,7 +84,9 @@ find_lacks(const TkVersions *v, bool has_sasl)
 		found |= TK_LACKS_CREATE_TOPICS;
 	if (needs_newer_librdkafka(v, has_sasl))
 		found |= TK_LACKS_OLD_VERSIONS;
-	if (rd_kafka_version() < LIBRDKAFKA_2_17 && v->lowest[tk_api_add_partitions.key] > 0)
+
+	/* Up to version 2.17 at least, librdkafka knows only version 0 of AddPartitionsToTxn. */
+	if (v->lowest[tk_api_add_partitions.key] > 0)
 		found |= TK_LACKS_FIRST_ADD_PARTITIONS;
 	return found;
 }
@@ -392,6 +394,7 @@ read_configs(TkAnswer *answer, const Topics *asked, Text *resource, Text *first,
 	{
 		Text		name;
 		Text		value;
+		const char *flags;
 		int			synonyms;
 
 		name.data = tk_get_string(answer, &name.len);
@@ -403,7 +406,8 @@ read_configs(TkAnswer *answer, const Topics *asked, Text *resource, Text *first,
 			tk_note_topic_setting(settings, name.data, name.len, value.data, value.len);
 			note_asked_setting(topic, name, value);
 		}
-		(void) tk_get_bytes(answer, 3); /* read-only, source, sensitive */
+		flags = tk_get_bytes(answer, 3);	/* read-only, source, sensitive */
+		settings->has_own |= flags != NULL && flags[1] == SOURCE_TOPIC;
 		for (synonyms = tk_get_count(answer, 4); synonyms > 0 && !answer->bad; synonyms--)
 		{
 			(void) tk_get_string(answer, &len);
@@ -430,6 +434,22 @@ write_no_extras(TkQuestion *q)
 		tk_put_i8(&q->body, 0); /* no documentation */
 }
 
+/* Writes the names of the settings that are asked for.  A null array asks for all. */
+static void
+write_setting_names(TkQuestion *q, const TkTopicSurvey *topic)
+{
+	if (topic->reads_all)
+	{
+		tk_question_count(q, -1);
+		return;
+	}
+	tk_question_count(q, TK_TOPIC_SETTINGS + count_asked_settings(topic));
+	for (int i = 0; i < TK_TOPIC_SETTINGS; i++)
+		tk_question_string(q, tk_name_topic_setting(i));
+	for (int i = 0; i < count_asked_settings(topic); i++)
+		tk_question_string(q, topic->spec.configs[i].name);
+}
+
 static void
 write_topic_configs(TkQuestion *q, const void *subject)
 {
@@ -440,11 +460,7 @@ write_topic_configs(TkQuestion *q, const void *subject)
 	{
 		tk_put_i8(&q->body, RESOURCE_TOPIC);
 		tk_question_string(q, asked->topics[i].topic);
-		tk_question_count(q, TK_TOPIC_SETTINGS + count_asked_settings(&asked->topics[i]));
-		for (int j = 0; j < TK_TOPIC_SETTINGS; j++)
-			tk_question_string(q, tk_name_topic_setting(j));
-		for (int j = 0; j < count_asked_settings(&asked->topics[i]); j++)
-			tk_question_string(q, asked->topics[i].spec.configs[j].name);
+		write_setting_names(q, &asked->topics[i]);
 		tk_question_tags(q);
 	}
 	write_no_extras(q);

@@ -79,9 +79,10 @@ typedef struct TkToldSetting
 
 typedef struct TkTopicSurvey
 {
-	const char *topic;			/* these three are the caller's */
+	const char *topic;			/* these four are the caller's */
 	TkTopicSpec spec;
 	TkToldSetting *told;		/* NULL, or room in which tk_survey_reading_config() answers each setting of "spec" */
+	bool		reads_all;		/* tk_survey_reading_config() asks for all settings, so that has_own covers them */
 
 	bool		exists;			/* false also if we may neither write nor create */
 	bool		may_write;

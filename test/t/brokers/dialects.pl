@@ -7,6 +7,7 @@ use KafkaRequest;
 use Outages  qw(begin_foreign abort_foreign);
 use Scenario qw(hold_at);
 use Test::More;
+use TopicSettings qw(settings_of);
 use TransactionalKafka;
 use Workload;
 
@@ -124,6 +125,30 @@ sub notices_changed_topics
 	return;
 }
 
+# Redpanda's answers have only its defaults, so they don't tell whether it takes a setting.
+sub gives_settings
+{
+	my ($node, $proxy) = @_;
+	my @names = qw(cleanup.policy retention.ms min.compaction.lag.ms max.message.bytes);
+	my $costs = q(SELECT found FROM kafka.check('kafka', 'planned', '{kept}') WHERE item = 'settings of topics');
+
+	query($node, 'CREATE TABLE kept (id int PRIMARY KEY); CREATE TABLE chosen (id int PRIMARY KEY)');
+	is(query($node, $costs), '', 'kafka.check() expects all settings');
+	create_pipeline($node, 'rp_new', tables => [qw(kept chosen)],
+		options => { tables => { chosen => { topic_config => { 'min.compaction.lag.ms' => 5000 } } } });
+	is(settings_of(broker(), 'rp_new.public.kept', @names), 'compact,delete -1 604800000 8388608', 'a new topic gets them');
+	is(settings_of(broker(), 'rp_new.public.chosen', @names), 'compact,delete -1 5000 8388608', "so does one with the user's lag");
+	query($node, q(CALL kafka.drop_pipeline('rp_new', force => true)));
+
+	$proxy->lack_lags;
+	like(query($node, $costs), qr/^Kafka refuses compaction with min.compaction.lag.ms/, 'kafka.check() misses the lags');
+	create_pipeline($node, 'rp_old', tables => ['kept']);
+	is(settings_of(broker(), 'rp_old.public.kept', @names), 'delete 604800000 0 8388608',
+		'a topic is not compacted where the lag would be ignored');
+	query($node, q(CALL kafka.drop_pipeline('rp_old', force => true)));
+	return;
+}
+
 # No librdkafka can send with the published ranges of MSK Serverless. The further tests allow the one that it needs.
 sub meets_dropped_versions
 {
@@ -163,6 +188,7 @@ foreach my $dialect (is_check_all() ? sort keys %lacks : 'redpanda')
 		is(logged($node, qr/can't ask Kafka about its transactions/), 0, '... and asks the coordinator');
 		ok(logged($node, qr/pipeline "$dialect" gets no ids of topics/), '... and its log names what the brokers lack');
 		repairs_markers($node, $dialect) if is_check_all();
+		gives_settings($node, $proxy);
 		notices_changed_topics($node, $proxy);
 	}
 	else

@@ -2,9 +2,11 @@
 use strict;
 use warnings;
 
+use List::Util qw(uniq);
 use Test::More;
 use AutoRepair;
 use KafkaRequest ();
+use Kcat qw(kcat_write);
 use ManagedSource;
 use TopicSettings qw(settings_of);
 use TransactionalKafka;
@@ -61,6 +63,8 @@ sub check_tables
 	  foreach grep { $tables{$_}[2] } sort keys %tables;
 	is( settings_of(broker(), "$name.public.keyed", qw(retention.bytes max.compaction.lag.ms delete.retention.ms segment.ms)),
 		join(' ', -1, 10 * $DAY, $WEEK, $DAY), "$name: a week of history is cleaned after ten days");
+	is(settings_of(broker(), "$name.public.shorter", qw(max.compaction.lag.ms segment.ms)), join(' ', 3 * $DAY + 1000, $DAY),
+		"$name: a short history is cleaned only every three days");
 	is(settings_of(broker(), "$name.public.$_", 'max.message.bytes'), 8 << 20, "$name: the topic of $_ takes 8 MB")
 	  foreach qw(keyed events retained);
 	is_deeply(
@@ -90,10 +94,51 @@ sub check_pipelines
 		is(retention_of("${name}_$case.public.keyed"), $cases{$case}[1], "$name: the topic of pipeline $case");
 		query($node, "CALL kafka.drop_pipeline('${name}_$case', force => true)");
 	}
-	create_topic("${name}_old.public.keyed");
-	create_pipeline($node, "${name}_old", tables => ['keyed']);
-	is(retention_of("${name}_old.public.keyed"), $PASSES, "$name: a topic that exists stays as it is");
-	query($node, "CALL kafka.drop_pipeline('${name}_old', force => true)");
+	return;
+}
+
+# A broker creates a topic for a consumer like create_topic() does: with one partition, and without settings.
+sub check_existing_topics
+{
+	my ($node) = @_;
+	my $describe = sub { return retention_of($_[0]) . ' ' . settings_of(broker(), $_[0], 'max.message.bytes') };
+	my $as_it_was = "$PASSES 1048588";
+
+	query($node, "CREATE TABLE found_$_ (id int PRIMARY KEY, body text); INSERT INTO found_$_ SELECT generate_series(1, 30)")
+	  foreach qw(blank wide written emptied configured);
+	create_topic("nt_found.public.found_$_") foreach qw(blank wide emptied later);
+	create_topic('nt_found.public.found_written',    { partitions         => 2 });
+	create_topic('nt_found.public.found_configured', { 'compression.type' => 'producer' });
+	create_topic($_) foreach 'nt_found.events', 'nt_manual.public.found_blank';
+	kcat_write(broker(), 'nt_found.public.found_written', "old\n", '-p', 1);
+	kcat_write(broker(), 'nt_found.public.found_emptied', "old\n");
+	KafkaRequest::empty_partition(broker(), 'nt_found.public.found_emptied') == 0 or die 'the topic is not emptied';
+
+	create_pipeline($node, 'nt_found', options => { include => 'public[.]found_.*', tables => {
+		found_wide => { topic_partitions => 3, topic_config => { 'min.insync.replicas' => 2 } } } });
+	is($describe->('nt_found.public.found_blank'), "$KEPT 8388608", 'a topic without records and settings counts as new');
+	is(join(' ', sort { $a <=> $b } uniq map { $_->{partition} } consume_until('nt_found.public.found_wide', 30)), '0 1 2',
+		'such a topic gets its partitions before its first record');
+	is(settings_of(broker(), 'nt_found.public.found_wide', qw(cleanup.policy min.insync.replicas)), 'compact,delete 1',
+		'such a topic keeps its replicas, so it does not demand more of them');
+	is($describe->("nt_found.public.found_$_"), $as_it_was, "the $_ topic stays as it is") foreach qw(written emptied configured);
+
+	query($node, q(CREATE TABLE found_later (id int PRIMARY KEY, body text); INSERT INTO found_later VALUES (1, repeat('x', 2000000))));
+	is(length((values_of('after.body', consume_until('nt_found.public.found_later', 1)))[0]), 2_000_000,
+		'the first row of a later table may be large');
+	is($describe->('nt_found.public.found_later'), "$KEPT 8388608", 'the topic of that table counts as new too');
+	query($node, q(SELECT kafka.produce('nt_found.events', 'no key', pipeline => 'nt_found')));
+	consume_until('nt_found.events', 1);
+	is($describe->('nt_found.events'), "$PASSES 8388608", 'a topic of events gets only the size');
+	is(query($node, q(SELECT kind, reason FROM kafka.warnings WHERE pipeline = 'nt_found' AND kind <> 'replaced')), '',
+		'the new settings cause no warning');
+	query($node, q(CALL kafka.drop_pipeline('nt_found', force => true)));
+
+	create_topic('nt_manual.progress', { 'cleanup.policy' => 'compact' });
+	create_pipeline($node, 'nt_manual', tables => ['found_blank'],
+		options => { create_topics => 'false', progress_topic => 'nt_manual.progress' });
+	is($describe->('nt_manual.public.found_blank'), $as_it_was, 'a pipeline that creates no topic alters none');
+	query($node, q(CALL kafka.drop_pipeline('nt_manual', force => true)));
 	return;
 }
 
@@ -158,6 +203,7 @@ like(query($node, q(SELECT found FROM kafka.check('kafka', 'nt_check', '{keyed, 
 	qr/^records expire .*: nt_check\.public\.ranged\z/, 'kafka.check() names the topic whose records will expire');
 check_tables($node, 'nt');
 check_pipelines($node, 'nt');
+check_existing_topics($node);
 check_large_rows($node, $node, 'nt', sub { settle($node, 'nt') });
 check_later_tables($node, $node, 'nt_later', sub { settle($node, 'nt_later') });
 

@@ -1,6 +1,6 @@
 # Kafka's own cleaner and retention run with a few seconds in place of a week, under writers and random migrations. The
-# pipelines have no option but "include", in the server and on a relay. A consumer from the first day and one that starts
-# last must both end equal to the table. Only a new key or archiving may leave a warning instead.
+# pipelines have only "include" and the cleaner's times, in the server and on a relay. A consumer from the first day and
+# one that starts last must both end equal to the table. Only a new key or archiving may leave a warning instead.
 use strict;
 use warnings;
 
@@ -171,7 +171,8 @@ foreach my $side (@sides)
 		create_relay($side->{node}, 'aging', $side->{source});
 		catch_up($side->{node});
 	}
-	create_pipeline($side->{node}, $side->{name}, options => { include => 'public[.](' . join('|', @tables) . ')' });
+	create_pipeline($side->{node}, $side->{name}, options => { include => 'public[.](' . join('|', @tables) . ')',
+		topic_config => { 'max.compaction.lag.ms' => 6000, 'segment.ms' => 1000 } });
 	$side->{first} = { map { $_ => poll(new_consumer($side->{name}, $_)) } @tables };
 	$side->{writer} = background_sql($side->{source}, sprintf q(CALL write_rows('{%s}', %f)), join(',', @tables), rand);
 }

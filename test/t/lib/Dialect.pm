@@ -6,6 +6,7 @@
 #   $proxy->limit(Metadata => '4-9');            replaces the ranges, for new connections; 'none' removes a request
 #   $proxy->change(Metadata => '4-9');           replaces only this range
 #   $proxy->limit_ours(Fetch => '12-12');        further ranges, which librdkafka doesn't see
+#   $proxy->lack_lags;                           Redpanda before 25.2, whose topics have no compaction lags
 #   $proxy->refused                              the requests outside the ranges so far, like "Fetch/4"
 #   $proxy->ours                                 those of the extension's own connections since the last call
 #
@@ -52,6 +53,17 @@ my %dialects = (
 	event_hubs => 'Produce 0-7 Fetch 4-6 ListOffsets 0-8 Metadata 0-5 FindCoordinator 0-4 DescribeConfigs 0-2 '
 	  . 'SaslAuthenticate 0-1 DescribeTransactions none ListTransactions none');
 
+# Redpanda answers a CreateTopics that only validates with these defaults, whatever settings the request has.
+my %redpanda_defaults = (
+	'cleanup.policy'        => 'delete',
+	'delete.retention.ms'   => -1,
+	'max.compaction.lag.ms' => 9_223_372_036_854,
+	'max.message.bytes'     => 1_048_576,
+	'min.compaction.lag.ms' => 0,
+	'retention.bytes'       => -1,
+	'retention.ms'          => 604_800_000,
+	'segment.ms'            => 1_209_600_000);
+
 my %error = (unknown => -1, invalid_epoch => 47, sasl_failed => 58, fenced => 90, unknown_id => 105);
 my ($password, $salt, $iterations) = ('dialect-secret', 'salt', 4096);
 
@@ -90,6 +102,7 @@ sub has_old_library
 sub limit      { my ($self, @ranges) = @_; $self->ask("limit ranges @ranges");     return; }
 sub change     { my ($self, @ranges) = @_; $self->ask("change @ranges");           return; }
 sub limit_ours { my ($self, @ranges) = @_; $self->ask("limit our_ranges @ranges"); return; }
+sub lack_lags  { my ($self)          = @_; $self->ask('lack_lags');                return; }
 sub refused    { my ($self)          = @_; return $self->ask('refused'); }
 sub ours       { my ($self)          = @_; return split ' ', $self->ask('ours'); }
 
@@ -103,6 +116,7 @@ sub obey
 
 	return join ' ', sort keys %{ $self->{refused}     || {} } if $command eq 'refused';
 	return join ' ', sort keys %{ delete $self->{ours} || {} } if $command eq 'ours';
+	return $self->{lacks_lags} = 1 if $command eq 'lack_lags';
 	if ($command eq 'dialect')
 	{
 		($self->{dialect}) = @arguments;
@@ -122,11 +136,12 @@ sub put
 
 	return unless $connection->{client}->opened;
 	return $self->take_request($connection, $message) if $side eq 'broker';
-	my ($correlation, $body)    = unpack 'x4 N a*', $message;
-	my ($request,     $version) = @{ delete $connection->{asked}->{$correlation} };
+	my ($correlation, $body) = unpack 'x4 N a*', $message;
+	my ($request, $version, $validates) = @{ delete $connection->{asked}->{$correlation} };
 
 	$body = limit_versions($connection->{ranges}, $version, $body) if $request eq 'ApiVersions';
 	$body = $self->answer_as_redpanda($request, $version, $body)   if $self->{dialect} eq 'redpanda';
+	$body = $self->answer_with_defaults($version, $body)           if $self->{dialect} eq 'redpanda' && $validates;
 	return $self->SUPER::put($connection, 'client', pack 'N/a*', pack('N', $correlation) . $body);
 }
 
@@ -162,7 +177,10 @@ sub take_request
 
 		$self->{updated}->{$id} = int(time * 1000);
 	}
-	$connection->{asked}->{$correlation} = [ $request, $version ];
+
+	# From version 5 on, CreateTopics ends with its flag "validate only" and the tags, and its answer has settings.
+	$connection->{asked}->{$correlation} =
+	  [ $request, $version, $request eq 'CreateTopics' && $version >= 5 && substr($body, -2, 1) eq "\1" ];
 	return $self->SUPER::put($connection, 'broker', $message);
 }
 
@@ -190,6 +208,12 @@ sub varint
 {
 	my ($value) = @_;
 	return $value < 128 ? chr $value : chr($value & 127 | 128) . varint($value >> 7);
+}
+
+sub compact
+{
+	my ($text) = @_;
+	return varint(1 + length $text) . $text;
 }
 
 sub limit_versions
@@ -233,7 +257,38 @@ sub answer_as_redpanda
 	substr $rest, 4, 8, pack 'q>', $self->{updated}->{$id} if $self->{updated}->{$id};
 	($error, $state, $rest) = ($error{unknown}, '', "\0" x 22 . "\1\0\0")
 	  if $error == $error{unknown_id} || $state =~ /^Prepare/;
-	return $head . pack('s>', $error) . join('', map { varint(1 + length) . $_ } $id, $state) . $rest;
+	return $head . pack('s>', $error) . compact($id) . compact($state) . $rest;
+}
+
+# Replaces the settings of each accepted topic in an answer to CreateTopics.
+sub answer_with_defaults
+{
+	my ($self, $version, $body) = @_;
+	my @names    = grep { !$self->{lacks_lags} || !/compaction[.]lag/ } sort keys %redpanda_defaults;
+	my $defaults = varint(@names + 1) . join '', map { compact($_) . compact($redpanda_defaults{$_}) . "\0\5\0\0" } @names;
+	my $answer   = substr $body, 0, 5, '';    # tags and throttle time
+	my $count    = take_varint(\$body) - 1;
+
+	$answer .= varint($count + 1);
+	foreach (1 .. $count)
+	{
+		$answer .= compact(take_compact(\$body)) . substr $body, 0, $version >= 7 ? 16 : 0, '';
+		my $error = substr $body, 0, 2, '';
+
+		$answer .= $error . compact(take_compact(\$body)) . substr $body, 0, 6, '';    # partitions and replicas
+		foreach (2 .. take_varint(\$body))
+		{
+			take_compact(\$body) foreach qw(name value);
+			substr $body, 0, 4, '';    # three flags and the tags
+		}
+		foreach (1 .. take_varint(\$body))
+		{
+			take_varint(\$body);       # a tagged field
+			substr $body, 0, take_varint(\$body), '';
+		}
+		$answer .= ($error eq "\0\0" ? $defaults : "\0") . "\0";
+	}
+	return $answer . $body;
 }
 
 sub salt_password
@@ -274,7 +329,7 @@ sub authenticate
 	my $error   = defined $answer ? 0 : $error{sasl_failed};
 
 	$answer //= '';
-	return pack('x n x', $error) . varint(1 + length $answer) . $answer . pack('q> x', 0) if $version >= 2;
+	return pack('x n x', $error) . compact($answer) . pack('q> x', 0) if $version >= 2;
 	return pack('n s> N/a*', $error, -1, $answer) . ($version >= 1 ? pack 'q>', 0 : '');
 }
 

@@ -267,6 +267,19 @@ is_deeply([ map { value($_)->{error} } (consume('shop.dead_letter', broker => $a
 is(query($node, q(SELECT string_agg(number::text, ' ' ORDER BY commit_lsn) FROM kafka.skipped WHERE skipped_by IS NULL AND reason ~ 'compacted')), '50 1',
 	'... and so does kafka.skipped');
 
+# A topic without records and settings counts as new only if the pipeline may both create and alter it.
+my %rights = (neither => [], create => ['Create'], alter => ['AlterConfigs'], both => [qw(Create AlterConfigs)]);
+foreach my $name (sort keys %rights)
+{
+	create_topic("blank.$name", undef, $address);
+	$locked->grant('User:shop', topic => "blank.$name", $_) foreach qw(Write DescribeConfigs), @{ $rights{$name} };
+	query($node, "SELECT kafka.produce('blank.$name', 'first')");
+	is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', "the record for blank.$name is sent");
+	is(KafkaRequest::topic_setting($address, "blank.$name", 'max.message.bytes'), $name eq 'both' ? 8 << 20 : 1_048_588,
+		"the ACLs decide whether blank.$name is altered");
+}
+is(logged($node, qr/empty topic "blank.create": it lacks the ACL AlterConfigs/), 1, 'the log names the missing ACL');
+
 # Before a takeover, check() warns of a connector's messages only if it knows of them.
 query($node, $_) foreach q(SELECT kafka.produce('shop.message', 'an event')),
   q(SELECT kafka.wait_for(timeout => '5min')), 'CREATE PUBLICATION dbz',

@@ -64,10 +64,10 @@ foreach my $side (@sides)
 		catch_up($side->{node});
 	}
 
-	# A tombstone stays for at least a week, whatever the brokers' retention is.
+	# Whatever the brokers' retention is, a tombstone stays for at least a week, and the cleaner comes after days.
 	create_pipeline($side->{node}, $side->{name}, tables => [qw(cleaned kept)],
 		options => { topic_partitions => 1, tables => {
-			cleaned => { topic_config => { 'delete.retention.ms' => 1000 } },
+			cleaned => { topic_config => { 'delete.retention.ms' => 1000, 'max.compaction.lag.ms' => 6000, 'segment.ms' => 1000 } },
 			kept    => { topic_config => { 'retention.ms' => -1 } } } });
 	query($side->{source}, "DELETE FROM $_ WHERE id = 'ann-key'") foreach qw(cleaned kept);
 	await_sent($side);
