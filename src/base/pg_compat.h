@@ -40,6 +40,9 @@
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "pgstat.h"
+#if PG_VERSION_NUM >= 170000
+#include "postmaster/walsummarizer.h"
+#endif
 #if PG_VERSION_NUM >= 190000
 #include "replication/logicalctl.h"
 #endif
@@ -1249,6 +1252,20 @@ tk_has_custom_decoder(void)
 #define tk_alter_subscription(stmt) AlterSubscription(stmt, false)
 #define tk_make_new_heap(rel) \
 	make_new_heap(RelationGetRelid(rel), (rel)->rd_rel->reltablespace, (rel)->rd_rel->relpersistence, AccessExclusiveLock)
+#endif
+
+/* The length of the array of slots.  From 19 on those of REPACK CONCURRENTLY follow the ordinary ones. */
+#if PG_VERSION_NUM >= 190000
+#define TK_ALL_SLOTS (max_replication_slots + max_repack_replication_slots)
+#else
+#define TK_ALL_SLOTS max_replication_slots
+#endif
+
+/* Returns the oldest WAL that the summarizer of incremental backups still needs; Invalid: none. */
+#if PG_VERSION_NUM >= 170000
+#define tk_find_unsummarized_wal() GetOldestUnsummarizedLSN(NULL, NULL)
+#else
+#define tk_find_unsummarized_wal() InvalidXLogRecPtr
 #endif
 
 #endif							/* TK_PG_COMPAT_H */

@@ -6,7 +6,7 @@
  * keep no WAL.
  *
  *	  the disk                The goal is the same for all pipelines.  It is never after the WAL that the server keeps
- *	                          anyway, as for another slot or a failing archive, because giving that up frees nothing.
+ *	                          anyway, as for a repack's slot or a failing archive, because giving that up frees nothing.
  *	  max_slot_wal_keep_size  Each slot has its own goal, because it is invalidated whatever the others keep.
  *
  * A pipeline whose slot begins before its goal gets a shedder in place of its worker (worker/shedder.c).  The shedder
@@ -57,12 +57,21 @@
 /* A lower max_slot_wal_keep_size leaves no time to give way, because slots move by whole segments. */
 #define LEAST_KEPT_SEGMENTS 3
 
+/* The oldest WAL that the server keeps for other reasons than the slots of pipelines */
+typedef struct Hold
+{
+	XLogRecPtr	start;
+	const char *holder;			/* for the log; NULL: nothing keeps any WAL */
+} Hold;
+
 /* What the launcher has measured of the disk */
 typedef struct Disk
 {
 	int64		room;			/* bytes until the reserve begins; negative within it */
 	int64		reserve;
 	XLogRecPtr	goal;			/* Invalid: there is room enough */
+	XLogRecPtr	needed;			/* the goal if nothing else kept any WAL */
+	const char *holder;			/* what keeps the WAL between these two; NULL: they are equal */
 } Disk;
 
 /* What the launcher remembers of a pipeline, to decide on its respite */
@@ -144,17 +153,30 @@ find_slot_start(const TkPipelineEntry *entry)
 	return tk_slot_keeps(name);
 }
 
-/* Returns the oldest WAL that the server keeps for other reasons than the slots of pipelines. */
-static XLogRecPtr
+/* Notes that something keeps the WAL from this position on, unless that is invalid. */
+static void
+add_hold(Hold *hold, XLogRecPtr start, const char *holder)
+{
+	if (XLogRecPtrIsInvalid(start) || tk_segment_start(start) >= hold->start)
+		return;
+	hold->start = tk_segment_start(start);
+	hold->holder = holder;
+}
+
+/* Finds what else keeps WAL.  These are the holders that KeepLogSeg() and RemoveOldXlogFiles() respect. */
+static Hold
 find_foreign_hold(XLogRecPtr end)
 {
-	XLogRecPtr	held = go_back(end, wal_keep_size_mb * MEGABYTE);
+	Hold		hold = {go_back(end, wal_keep_size_mb * MEGABYTE), wal_keep_size_mb > 0 ? "wal_keep_size" : NULL};
+	XLogRecPtr	unarchived = end;
 	XLogRecPtr	ignored = InvalidXLogRecPtr;
 
 	if (RecoveryInProgress() ? XLogArchivingAlways() : XLogArchivingActive())
-		span_segments(XLOGDIR "/archive_status", ".ready", &held, &ignored);
+		span_segments(XLOGDIR "/archive_status", ".ready", &unarchived, &ignored);
+	add_hold(&hold, unarchived, "the archiver");
+	add_hold(&hold, tk_find_unsummarized_wal(), "the WAL summarizer");
 	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
-	for (int i = 0; i < max_replication_slots; i++)
+	for (int i = 0; i < TK_ALL_SLOTS; i++)
 	{
 		ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
 		ReplicationSlotPersistentData data;
@@ -163,15 +185,15 @@ find_foreign_hold(XLogRecPtr end)
 		SpinLockAcquire(&slot->mutex);
 		data = slot->data;
 		SpinLockRelease(&slot->mutex);
-		if (!slot->in_use || XLogRecPtrIsInvalid(data.restart_lsn) || tk_slot_is_invalidated(&data))
+		if (!slot->in_use || tk_slot_is_invalidated(&data))
 			continue;
 		tk_foreach_entry(entry, data.database)
 			is_ours |= strcmp(NameStr(data.name), tk_slot_name(entry->database, entry->pipeline_id)) == 0;
 		if (!is_ours)
-			held = Min(held, data.restart_lsn);
+			add_hold(&hold, data.restart_lsn, psprintf("replication slot \"%s\"", NameStr(data.name)));
 	}
 	LWLockRelease(ReplicationSlotControlLock);
-	return tk_segment_start(held);
+	return hold;
 }
 
 /*
@@ -181,11 +203,12 @@ find_foreign_hold(XLogRecPtr end)
 static Disk
 measure_disk(XLogRecPtr end)
 {
-	Disk		disk = {NO_LIMIT, 0, InvalidXLogRecPtr};
+	Disk		disk = {.room = NO_LIMIT};
 	struct statvfs space;
 	XLogRecPtr	first = tk_segment_start(end);
 	XLogRecPtr	last = end;
 	int64		reserve;
+	Hold		hold;
 
 	/* Some file systems don't tell their size. */
 	if (statvfs(XLOGDIR, &space) != 0 || space.f_blocks == 0)
@@ -204,10 +227,11 @@ measure_disk(XLogRecPtr end)
 	 * The server recycles the newest WAL instead of removing it, and a pipeline that keeps up may lag by that
 	 * much.
 	 */
-	disk.goal = tk_segment_start(first - disk.room + reserve / 4) + wal_segment_size;
-	disk.goal = Min(disk.goal, go_back(end, reserve / 2));
-	last = find_foreign_hold(end);
-	disk.goal = Min(disk.goal, last);
+	disk.needed = tk_segment_start(first - disk.room + reserve / 4) + wal_segment_size;
+	disk.needed = Min(disk.needed, go_back(end, reserve / 2));
+	hold = find_foreign_hold(end);
+	disk.goal = Min(disk.needed, hold.start);
+	disk.holder = hold.start < disk.needed ? hold.holder : NULL;
 	return disk;
 }
 
@@ -360,6 +384,27 @@ warn_early(TkPipelineEntry *entry, XLogRecPtr end)
 					 "or raise max_slot_wal_keep_size if it is set.")));
 }
 
+/* Names what fills the disk, if a pipeline would otherwise give way.  The same holder is named once for a shortage. */
+static void
+warn_of_holder(const Disk *disk)
+{
+	static char named[2 * NAMEDATALEN];
+	bool		is_spared = false;
+
+	if (disk->room >= 0)
+		named[0] = '\0';
+	tk_foreach_entry(entry, InvalidOid)
+		is_spared |= entry->wal_room.is_measured && entry->wal_room.start < disk->needed;
+	if (disk->holder == NULL || !is_spared || strcmp(named, disk->holder) == 0)
+		return;
+	strlcpy(named, disk->holder, sizeof(named));
+	ereport(WARNING,
+			(errcode(ERRCODE_DISK_FULL),
+			 errmsg("the disk of pg_wal is nearly full, and %s keeps the same WAL as a pipeline", disk->holder),
+			 errdetail("No pipeline gives up that WAL, because the server would not remove it."),
+			 errhint("Let that holder release its WAL, or enlarge the disk.")));
+}
+
 /* Returns the least room of any pipeline. */
 static int64
 look_at_entries(int64 now)
@@ -374,6 +419,7 @@ look_at_entries(int64 now)
 	tk_foreach_entry(entry, InvalidOid)
 		judge_respite(entry, now);
 	LWLockRelease(tk_shared->lock);
+	warn_of_holder(&disk);
 	tk_foreach_entry(entry, InvalidOid)
 	{
 		pid_t		worker;

@@ -180,7 +180,7 @@ system 'rm', '-rf', glob "$disk/*";
 #
 # Kafka is away, and the WAL of two pipelines would fill the disk. They give way when 16 MB are left.
 #
-my $tight = new_small_node('tight', "client_min_messages = error\n", start => 0);
+my $tight = new_small_node('tight', "client_min_messages = error\narchive_mode = on\narchive_command = true\n", start => 0);
 my @names = qw(tight_a tight_b);
 
 sub on_tight { return query($tight, $_[0]); }
@@ -208,6 +208,17 @@ sub use_up_room
 	truncate "$disk/filler", (-s "$disk/filler") - 12 * 1024 * 1024 or die "filler: $!";
 	wait_until { on_tight('SELECT max(wal_room_bytes) FROM kafka.metrics') eq '0' } 'the end of the room';
 	return;
+}
+
+sub change_setting { return on_tight("ALTER SYSTEM SET $_[0] = '$_[1]'; SELECT pg_reload_conf()"); }
+
+# The launcher names the holder when it has decided that no pipeline gives way.
+sub is_kept_by
+{
+	my ($holder) = @_;
+
+	wait_until { logged($tight, qr/nearly full, and $holder keeps the same WAL|has no more room/, $offset) } "$holder to be named";
+	return is(count_lost() . logged($tight, qr/has no more room/, $offset), '00', "no pipeline gives way while $holder keeps its WAL");
 }
 
 move_to_disk($tight, 'pg_wal');
@@ -242,8 +253,23 @@ $offset = -s $tight->logfile;
 on_tight(q{SELECT pg_create_physical_replication_slot('foreign_slot', true)});
 on_tight("INSERT INTO $_ VALUES (3, 0); UPDATE $_ SET n = 1; DELETE FROM $_ WHERE id = 1") foreach @names;
 use_up_room();
-is(count_lost() . logged($tight, qr/has no more room/, $offset), '00', 'no pipeline gives way while another slot keeps the same WAL');
-on_tight(q{SELECT pg_drop_replication_slot('foreign_slot')});
+is_kept_by('replication slot "foreign_slot"');
+
+# Each further holder begins before the previous one ends.
+on_tight(q{SELECT pg_copy_logical_replication_slot(slot_name, 'subscriber') FROM kafka.pipelines WHERE pipeline = 'tight_a';
+	SELECT pg_drop_replication_slot('foreign_slot')});
+is_kept_by('replication slot "subscriber"');
+change_setting('wal_keep_size', '1GB');
+is_kept_by('wal_keep_size');
+on_tight(q{SELECT pg_drop_replication_slot('subscriber')});
+change_setting('archive_command', 'false');
+wait_until { $tight->safe_psql('postgres', 'SHOW archive_command') eq 'false' } 'the new command';
+write_segments($tight, 1);
+wait_until { on_tight('SELECT failed_count > 0 FROM pg_stat_archiver') eq 't' } 'the archiver to fail';
+rename $_, s/done$/ready/r or die "rename: $!" foreach glob $tight->data_dir . '/pg_wal/archive_status/*.done';
+change_setting('wal_keep_size', '0');
+is_kept_by('the archiver');
+change_setting('archive_command', 'true');
 like(wait_until(sub { metric($tight, 'tight_b', 'wal_obstacle') }, 'an obstacle'), qr/auto_repair/, 'one pipeline keeps its WAL');
 is(count_lost(), 0, '... so the other one loses nothing in vain');
 on_tight(q{SELECT kafka.alter_pipeline('tight_b', '{"auto_repair": "all"}')});
