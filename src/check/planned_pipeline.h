@@ -19,6 +19,7 @@ typedef struct TkPlannedTopic
 	bool		exists;			/* these three are what Kafka has answered */
 	TkCleanup	cleanup;
 	int			partitions;		/* that it has or would get; 0 or less: not known */
+	const TkTopicSettings *settings;	/* likewise; NULL: not known */
 } TkPlannedTopic;
 
 /* A table that the pipeline would send under its own name */

@@ -297,6 +297,7 @@ check_topic(void *arg)
 		topic->first = table->entry;
 		topic->exists = false;
 		topic->partitions = 0;
+		topic->settings = NULL;
 		topic->cleanup = TK_CLEANUP_UNKNOWN;
 		pipeline->topics = lappend(pipeline->topics, topic);
 	}

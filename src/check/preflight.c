@@ -31,6 +31,7 @@
 #include "base/subtransaction.h"
 #include "check/advice.h"
 #include "check/erasure.h"
+#include "check/giving_way.h"
 #include "check/idle_options.h"
 #include "check/lacking_requests.h"
 #include "check/planned_keys.h"
@@ -765,6 +766,7 @@ look_at_topics(Survey *s, const char *prefix)
 		((TkPlannedTopic *) lfirst(lc))->exists = topics[foreach_current_index(lc) + 1].exists;
 		((TkPlannedTopic *) lfirst(lc))->cleanup = topics[foreach_current_index(lc) + 1].settings.cleanup;
 		((TkPlannedTopic *) lfirst(lc))->partitions = topics[foreach_current_index(lc) + 1].partitions;
+		((TkPlannedTopic *) lfirst(lc))->settings = &topics[foreach_current_index(lc) + 1].settings;
 	}
 	look_at_replicas(s, topics, n);
 	if (creates_topics(s))
@@ -942,6 +944,7 @@ look_at_pipeline(Survey *s)
 		look_at_kafka(s);
 		look_at_registry(s);
 		tk_plan_records_of_tables(&s->plan);
+		tk_advise_on_giving_way(&s->plan);
 		tk_advise_on_idle_options(&s->plan);
 	}
 	PG_CATCH();

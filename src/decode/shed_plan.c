@@ -5,7 +5,8 @@
  * The disk may be nearly full, so no row is given to the reorder buffer, which could spill it.  In place of a
  * transaction's changes of a file, one small message is queued, a "mark".  PostgreSQL replays the marks of committed
  * transactions with the catalog of their time, which tells the table and whether it was sent.  Today's catalog then
- * tells whether a repair restores that table.  The plan ends before the first transaction for which it doesn't.
+ * tells whether the changes may be lost (review/lost_changes.c).  The plan ends before the first transaction whose
+ * changes may not.
  *
  * A slot's beginning moves only at RUNNING_XACTS records, and never past an open transaction.  So the plan's steps are
  * at such records, and no change is given up unless that frees a segment.
@@ -21,6 +22,8 @@
 #include "replication/message.h"
 #include "replication/snapbuild.h"
 #include "storage/standbydefs.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/resowner.h"
 
@@ -32,15 +35,16 @@
 #include "decode/supplied_rows.h"
 #include "decode/wal_guess.h"
 #include "decode/wal_source.h"
+#include "options/dated_options.h"
 #include "protocol/pipeline.h"
 #include "records/message.h"
 #include "registry/wal_room.h"
+#include "review/lost_changes.h"
 #include "review/restorable.h"
 #include "slots/passed_rows.h"
 #include "slots/slot.h"
 #include "slots/wal_reader.h"
 #include "tables/hypertables.h"
-#include "tables/sending.h"
 
 #define MARK_PREFIX "mark"
 
@@ -63,16 +67,13 @@ typedef struct KnownFile
 {
 	TkRelationFile file;		/* hash key */
 	uint64		invalidations;	/* their number at that time */
-	Oid			leaf;
-	Oid			root;			/* Invalid: its rows aren't sent */
+	TkLostChanges table;		/* without an operation */
 } KnownFile;
 
 /* Changes of a sent table */
 typedef struct Changes
 {
-	Oid			leaf;			/* this and the next two fields are the hash key */
-	Oid			root;
-	int			operation;
+	TkLostChanges key;			/* hash key */
 	bool		are_lost;		/* they would have been sent; valid once they are judged */
 } Changes;
 
@@ -269,35 +270,68 @@ find_root(Relation relation)
 	return published.operations != 0 ? published.root : InvalidOid;
 }
 
+/* Stores the name that a table has at this point of the replay. */
+static void
+name_table(TkPastTable *table, Oid relid)
+{
+	const char *name = get_rel_name(relid);
+	const char *schema = get_namespace_name(get_rel_namespace(relid));
+
+	if (name == NULL || schema == NULL)
+		elog(ERROR, "cache lookup failed for relation %u", relid);
+	table->relid = relid;
+	namestrcpy(&table->schema, schema);
+	namestrcpy(&table->name, name);
+}
+
+/* Describes the changes of a table, without their operation.  The root is invalid if the table's rows aren't sent. */
+static TkLostChanges
+describe_table(Relation relation)
+{
+	TkLostChanges table = {0};
+	Oid			root = find_root(relation);
+
+	if (!OidIsValid(root))
+		return table;
+	name_table(&table.leaf, RelationGetRelid(relation));
+	name_table(&table.root, root);
+	table.of_outbox = tk_make_table_entry(root, tk_dated_naming_options(tk_pipeline->definition->pipeline_id, root),
+										  tk_pipeline->name)->outbox;
+	return table;
+}
+
+/* Describes the table of a file, and remembers that until the catalog changes. */
 static const KnownFile *
 describe_file(TkRelationFile file)
 {
 	bool		found;
 	KnownFile  *known = hash_search(files, &file, HASH_ENTER, &found);
+	Oid			leaf;
 	Relation	relation;
 
 	if (found && known->invalidations == invalidations)
 		return known;
 	known->invalidations = invalidations;
-	known->leaf = RelidByRelfilenumber(file.tablespace, file.number);
-	relation = OidIsValid(known->leaf) ? RelationIdGetRelation(known->leaf) : NULL;
+	leaf = RelidByRelfilenumber(file.tablespace, file.number);
+	relation = OidIsValid(leaf) ? RelationIdGetRelation(leaf) : NULL;
 	if (!RelationIsValid(relation))
 		elog(ERROR, "could not find the table of file %u", file.number);
-	known->root = find_root(relation);
+	known->table = describe_table(relation);
 	RelationClose(relation);
 	return known;
 }
 
+/* Notes that the transaction has such changes of a table, which are judged after its replay if they are the first. */
 static void
-note_changes(Oid leaf, Oid root, int operation)
+note_changes(TkLostChanges key, int operation)
 {
-	Changes		key = {leaf, root, operation, false};
 	bool		found;
 	Changes    *entry;
 	MemoryContext caller;
 
-	if (!OidIsValid(root))
+	if (!OidIsValid(key.root.relid))
 		return;
+	key.operation = (int16) operation;
 	entry = hash_search(changes, &key, HASH_ENTER, &found);
 	if (found)
 	{
@@ -314,7 +348,6 @@ static void
 replay_mark(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr lsn, bool transactional, const char *prefix,
 			Size size, const char *content)
 {
-	const KnownFile *known;
 	Mark		mark;
 
 	memcpy(&mark, content, sizeof(Mark));
@@ -323,10 +356,7 @@ replay_mark(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr lsn, 
 	else if (mark.operation == OP_MESSAGE)
 		note_obstacle("it has a logical message to send, which no repair restores");
 	else
-	{
-		known = describe_file(mark.file);
-		note_changes(known->leaf, known->root, mark.operation);
-	}
+		note_changes(describe_file(mark.file)->table, mark.operation);
 }
 
 /* After a replicated TRUNCATE of a partition only the worker would keep its keys from being deleted (emit/warn.h). */
@@ -336,12 +366,12 @@ replay_truncation(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, int n, Rel
 {
 	for (int i = 0; i < n; i++)
 	{
-		Oid			leaf = RelationGetRelid(relations[i]);
-		Oid			root = find_root(relations[i]);
+		TkLostChanges table = describe_table(relations[i]);
 
-		if (OidIsValid(root) && root != leaf && change->origin_id != 0)
-			note_obstacle(psprintf("it has to follow a replicated TRUNCATE of partition %s", tk_qualified_name(leaf)));
-		note_changes(leaf, root, TK_OP_TRUNCATE);
+		if (table.root.relid != table.leaf.relid && change->origin_id != 0)
+			note_obstacle(psprintf("it has to follow a replicated TRUNCATE of partition %s",
+								   tk_qualified_name(table.leaf.relid)));
+		note_changes(table, TK_OP_TRUNCATE);
 	}
 }
 
@@ -360,7 +390,7 @@ replay_commit(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, XLogRecPtr lsn
 static void
 replay_row(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, Relation relation, ReorderBufferChange *change)
 {
-	note_changes(RelationGetRelid(relation), find_root(relation), TK_OP_UPDATE);
+	note_changes(describe_table(relation), TK_OP_UPDATE);
 }
 
 /* ----------------------------------------------------------------
@@ -368,28 +398,26 @@ replay_row(LogicalDecodingContext *ctx, ReorderBufferTXN *txn, Relation relation
  * ----------------------------------------------------------------
  */
 
+/* Adds the changes to the plan, and notes an obstacle if they must not be lost. */
 static void
 judge_changes(Changes *entry)
 {
 	static List *topics = NIL;
 	const TkDefinition *d = tk_pipeline->definition;
-	const TkTableEntry *table = tk_load_table_entry(d, entry->root);
+	const TkTableEntry *table = tk_load_table_entry(d, entry->key.root.relid);
 	MemoryContext caller;
 
 	/* An outbox has no events for the rows that are cleared from it. */
-	if (table != NULL && table->outbox && (entry->operation & (TK_OP_DELETE | TK_OP_TRUNCATE)) != 0)
+	if (table != NULL && table->outbox && (entry->key.operation & (TK_OP_DELETE | TK_OP_TRUNCATE)) != 0)
 		return;
 	entry->are_lost = has_lost_changes = true;
 	caller = MemoryContextSwitchTo(context);
 	if (topics == NIL)
 		topics = tk_list_used_topics();
 	MemoryContextSwitchTo(context);
-	plan.tables = list_append_unique_oid(plan.tables, entry->root);
+	plan.changes = lappend(plan.changes, &entry->key);
 	MemoryContextSwitchTo(caller);
-	note_obstacle(tk_explain_unrestorable(d, entry->root, entry->operation != TK_OP_INSERT, topics));
-	if (plan.obstacle == NULL && tk_find_sending(d, entry->leaf).root != entry->root)
-		note_obstacle(psprintf("no automatic repair restores the rows of a partition that table %s has lost",
-							   tk_qualified_name(entry->root)));
+	note_obstacle(tk_judge_lost_changes(d, &entry->key, topics));
 }
 
 /* To be called after each record, which may have been a commit. */
@@ -419,7 +447,7 @@ static XLogRecPtr
 add_step(LogicalDecodingContext *ctx, XLogRecPtr before)
 {
 	const ReorderBufferTXN *oldest;
-	TkShedStep	step = {ctx->reader->EndRecPtr, InvalidXLogRecPtr, list_length(plan.tables), last_loss_at};
+	TkShedStep	step = {ctx->reader->EndRecPtr, InvalidXLogRecPtr, list_length(plan.changes), last_loss_at};
 
 	if (XLogRecGetRmid(ctx->reader) != RM_STANDBY_ID ||
 		(XLogRecGetInfo(ctx->reader) & ~XLR_INFO_MASK) != XLOG_RUNNING_XACTS || !DecodingContextReady(ctx))
@@ -437,7 +465,7 @@ begin_decoding(XLogRecPtr start)
 {
 	static const int caches[] = {NAMESPACEOID, PUBLICATIONOID, PUBLICATIONRELMAP, TK_PUBLICATION_SCHEMA_CACHE};
 	HASHCTL		of_files = {.keysize = sizeof(TkRelationFile),.entrysize = sizeof(KnownFile)};
-	HASHCTL		of_changes = {.keysize = offsetof(Changes, are_lost),.entrysize = sizeof(Changes)};
+	HASHCTL		of_changes = {.keysize = sizeof(TkLostChanges),.entrysize = sizeof(Changes)};
 	LogicalDecodingContext *ctx;
 
 	files = hash_create("transactional_kafka shed files", 64, &of_files, HASH_ELEM | HASH_BLOBS);

@@ -16,14 +16,14 @@ typedef struct TkShedStep
 {
 	XLogRecPtr	position;
 	XLogRecPtr	restart;		/* the slot would keep the WAL from here on */
-	int			ntables;		/* so many of the plan's tables have changes before the position */
+	int			nchanges;		/* so many of the plan's changes occur before the position */
 	TimestampTz until;			/* when the last of these changes has committed */
 } TkShedStep;
 
 typedef struct TkShedPlan
 {
 	List	   *steps;			/* of TkShedStep, in the order of their positions */
-	List	   *tables;			/* OIDs of sent tables, in the order of their first changes */
+	List	   *changes;		/* of TkLostChanges, in the order in which they first occur */
 	TimestampTz since;			/* when the first change has committed */
 	const char *obstacle;		/* why the steps end before the goal; NULL: they don't */
 } TkShedPlan;

@@ -114,6 +114,20 @@ tk_vacate_name(const TkDefinition *d, const char *schema, const char *name, TkVa
 	tk_store_vacated(d->pipeline_id, schema, name, vacated);
 }
 
+bool
+tk_presume_rows_of_vacated(const TkDefinition *d, const char *schema, const char *name)
+{
+	ListCell   *lc;
+
+	foreach(lc, find_name(d, schema, name))
+	{
+		if (!DatumGetBool(tk_get_value(lfirst(lc), "had_rows")) &&
+			!tk_update_row(lfirst(lc), TK_CELLS(TK_CELL("had_rows", BoolGetDatum(true)))))
+			return false;
+	}
+	return true;
+}
+
 static TimestampTz
 get_since(const TkRow *row)
 {

@@ -30,6 +30,9 @@ extern void tk_vacate_name(const TkDefinition *d, const char *schema, const char
 /* Stores the name with just these facts, as for a table that a dump lacks. */
 extern void tk_store_vacated(int32 pipeline_id, const char *schema, const char *name, const TkVacated *vacated);
 
+/* If this name is vacated, stores that its topic may have keys.  Returns false if an open transaction takes the name. */
+extern bool tk_presume_rows_of_vacated(const TkDefinition *d, const char *schema, const char *name);
+
 /* If a table has vacated the name that this table has now, returns what was stored then; otherwise NULL. */
 extern TkVacated *tk_read_vacated(const TkDefinition *d, Oid relid);
 

@@ -23,6 +23,7 @@
 #include "relay/source.h"
 #include "relay/trouble.h"
 #include "relay/watch.h"
+#include "review/lost_changes.h"
 #include "review/restorable.h"
 #include "tables/sending.h"
 
@@ -58,8 +59,13 @@ find_obstacle(void)
 
 		if (obstacle == NULL && tk_options_of(d)->messages != NIL)
 			obstacle = psprintf("pipeline \"%s\" sends logical messages, which no repair restores", d->name);
-		foreach(lc, tk_published_oids(d))
-			obstacle = obstacle != NULL ? obstacle : tk_explain_unrestorable(d, lfirst_oid(lc), true, topics);
+		foreach(lc, tk_find_sent_tables(d, tk_published_oids(d)))
+		{
+			const TkSentTable *table = lfirst(lc);
+
+			if (obstacle == NULL)
+				obstacle = tk_describe_obstacle(tk_qualified_name(table->relid), tk_judge_restoring(table, true, topics, NULL));
+		}
 	}
 	obstacle = obstacle != NULL ? MemoryContextStrdup(caller, obstacle) : NULL;
 	tk_end_section(&saved);
@@ -73,29 +79,38 @@ parse_time(const char *text)
 												   Int32GetDatum(-1)));
 }
 
-/* The gap ends with the new slot, and both of its ends are by the source's clock. */
+/* Warns each sent table of the gap until now.  Both of its ends are by the source's clock.  has_ended: log it too. */
 static void
-warn_of_gap(const char *since)
+warn_of_gap(const char *since, bool has_ended)
 {
+	const char *cause = "the source has invalidated the relay's slot";
 	TkTextRows	now = tk_source_query(tk_control, "SELECT to_jsonb(clock_timestamp()) #>> '{}'", TK_NO_ARGS);
+	TimestampTz until = parse_time(tk_text_at(now, 0, 0));
 	Privileged	saved;
 	ListCell   *lc;
 
 	tk_begin_section(&saved);
 	foreach(lc, tk_load_definitions(true))
-		tk_warn_of_lost_versions(lfirst(lc), tk_published_oids(lfirst(lc)), parse_time(since),
-								 parse_time(tk_text_at(now, 0, 0)), "the source has invalidated the relay's slot");
+	{
+		List	   *tables = tk_published_oids(lfirst(lc));
+
+		tk_store_lost_versions(lfirst(lc), tables, parse_time(since), until, cause);
+		if (has_ended && tables != NIL)
+			tk_log_lost_versions(lfirst(lc), parse_time(since), until, cause);
+	}
 	tk_end_section(&saved);
 }
 
+/* Takes the steps of the renewal.  The first warnings are for the tables that the source has dropped within the gap. */
 static void
 renew_slot(const TkRelay *relay, const char *since)
 {
 	tk_show_relay_state(relay, "starting", "it takes a new slot, because the source has invalidated its slot",
 						TK_BECAUSE(RELAY_STARTING));
+	warn_of_gap(since, false);
 	tk_prepare_renewed_stream(relay, since);
 	TK_FAILPOINT(SHED_SLOT_RENEWED);
-	warn_of_gap(since);
+	warn_of_gap(since, true);
 	(void) tk_relay_query("UPDATE kafka.relay SET heartbeat = NULL", TK_NO_ARGS);
 	tk_start_subscription(relay);
 	tk_forget_stream_state();

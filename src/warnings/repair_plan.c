@@ -203,9 +203,11 @@ find_ban(const Facts *facts)
  *
  * The warning of a removed partition counts too, because it can outlast its event in kafka.kept_keys, as when the
  * partition's records have expired.  That warning would then cause a repair, which may send all expired rows.
+ *
+ * accepted: the TkKeyLoss bits that don't count.
  */
 static const char *
-find_ban_on_deletes(const Facts *facts)
+find_ban_on_deletes(const Facts *facts, int accepted)
 {
 	const TkTableEntry *entry = facts->entry;
 	int			causes = tk_find_key_losses(facts->d, facts->relid, facts->topic);
@@ -216,6 +218,7 @@ find_ban_on_deletes(const Facts *facts)
 		return "stale keys stay, because another database may write to the topic";
 	if (facts->is_detaching || (facts->kinds & KIND(PARTITION_REMOVED)) != 0)
 		causes |= TK_LOSS_PARTITION & ~tk_find_deletable_losses(facts->d, entry);
+	causes &= ~accepted;
 	if ((causes & ~(TK_LOSS_TABLE | TK_LOSS_DROPPED | TK_LOSS_PARTITION | TK_LOSS_KEY)) != 0)
 		return "stale keys stay, because the topic may have their only copy: "
 			"it has another history than the table, as after a restore, a failover or skipped transactions";
@@ -253,7 +256,7 @@ decide_actions(TkRepairPlan *plan, const Facts *facts)
 	}
 	if ((facts->kinds & tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE)) != 0)
 	{
-		plan->limit = find_ban_on_deletes(facts);
+		plan->limit = find_ban_on_deletes(facts, 0);
 		plan->deletes = plan->limit == NULL;
 	}
 	plan->compares = plan->deletes || (facts->kinds & ~TK_WARNINGS_OF_KEYS_ONLY) != 0;
@@ -372,9 +375,10 @@ tk_find_repair_ban(const TkDefinition *d, Oid relid, bool deletes)
 
 	facts.topic = tk_topic_of_table(d, relid, facts.entry);
 	(void) choose_warnings(&facts, relid);
-	read_catalog(&facts, relid);
 	ban = find_ban(&facts);
-	return ban != NULL || !deletes ? ban : find_ban_on_deletes(&facts);
+	if (ban != NULL || !deletes)
+		return ban;
+	return find_ban_on_deletes(&facts, TK_LOSS_TABLE | TK_LOSS_DROPPED | TK_LOSS_PARTITION);
 }
 
 uint64

@@ -57,7 +57,10 @@ extern TkRepairPlan tk_plan_repair(int32 pipeline_id, Oid relid);
 /* Returns healing_kinds of the table's plan.  d may be NULL. */
 extern uint64 tk_find_healing_kinds(const TkDefinition *d, Oid relid);
 
-/* Returns why a repair that a new warning asks for would not be made, or with "deletes" would delete no key; or NULL. */
+/*
+ * Returns why a repair that a new warning asks for would not be made, or with "deletes" would delete no key; or NULL.
+ * Keys that stay only because a table or a partition has left the topic don't count.
+ */
 extern const char *tk_find_repair_ban(const TkDefinition *d, Oid relid, bool deletes);
 
 /* Is a repair of any table due, under way, or to be repeated?  Also true while the pipeline is paused.  Needs SPI. */

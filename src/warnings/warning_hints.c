@@ -163,15 +163,23 @@ propose_remedy(const Subject *s, TkAdvice *advice)
 	return tk_warning_remedy(s->kind) == TK_REMEDY_RESYNC ? propose_rows(s, advice) : propose_deletes(s, advice);
 }
 
+/* Returns the words before the dismissal of a warning whose table has left its topic. */
+static const char *
+describe_acceptance(TkWarningKind kind)
+{
+	if (kind == TK_WARNING_UNMASKED_COPY || kind == TK_WARNING_LATE_MASK)
+		return "The topic may have these values in clear. To accept that,";
+	if (kind == TK_WARNING_VERSIONS_LOST)
+		return "No repair sends these changes. Tell the consumers that need them. Then";
+	return "The topic may have the only copy of these rows. To accept that they stay,";
+}
+
 /* Only the reason tells the warning apart, because another table may have the name by now. */
 const char *
 tk_make_nameless_hint(const TkDefinition *d, TkWarningKind kind, const char *reason)
 {
 	return psprintf("%s SELECT kafka.dismiss_warnings(pipeline, \"table\", kind) FROM kafka.warnings "
-					"WHERE pipeline = %s AND kind = '%s' AND starts_with(reason, %s).",
-					kind == TK_WARNING_UNMASKED_COPY || kind == TK_WARNING_LATE_MASK ?
-					"The topic may have these values in clear. To accept that," :
-					"The topic may have the only copy of these rows. To accept that they stay,",
+					"WHERE pipeline = %s AND kind = '%s' AND starts_with(reason, %s).", describe_acceptance(kind),
 					quote_literal_cstr(d->name), tk_warning_name(kind), quote_literal_cstr(reason));
 }
 

@@ -604,7 +604,7 @@ outlasts_table(const TkDefinition *d, const TkRow *row)
 	if (has_kind(row, TK_WARNING_BIT(TK_WARNING_NOT_SENT)) && !is_of_hidden_key(row))
 		return SearchSysCacheExists1(RELOID, member) && !OidIsValid(tk_find_sending(d, DatumGetObjectId(member)).root);
 	return has_kind(row, TK_WARNING_BIT(TK_WARNING_TABLE_GONE) | TK_WARNING_BIT(TK_WARNING_UNMASKED_COPY) |
-					TK_WARNING_BIT(TK_WARNING_LATE_MASK));
+					TK_WARNING_BIT(TK_WARNING_LATE_MASK) | TK_WARNING_BIT(TK_WARNING_VERSIONS_LOST));
 }
 
 /* A table that was dropped or has become a partition leaves its stale keys behind.  A removed one needs no warning. */

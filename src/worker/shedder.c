@@ -33,7 +33,7 @@
 #include "protocol/committable.h"
 #include "protocol/pipeline.h"
 #include "registry/wal_room.h"
-#include "review/restorable.h"
+#include "review/lost_changes.h"
 #include "slots/slot.h"
 #include "slots/spill_files.h"
 #include "worker/load.h"
@@ -132,7 +132,7 @@ store_step(const TkShedPlan *plan, const TkShedStep *step)
 	{
 		tk_committable_give_way(d->pipeline_id, tk_slot_confirmed());
 		tk_state_settled(d->pipeline_id, Max(step->position, tk_pipeline->settled_lsn));
-		tk_warn_of_shed_changes(d, list_truncate(list_copy(plan->tables), step->ntables), plan->since, step->until);
+		tk_warn_of_shed_changes(d, list_truncate(list_copy(plan->changes), step->nchanges), plan->since, step->until);
 	}
 	tk_transaction_commit();
 	MemoryContextSwitchTo(tk_pipeline->context);

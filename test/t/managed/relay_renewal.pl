@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Hints qw(follow_warning_hint);
 use ManagedSource;
 use Test::More;
 use TransactionalKafka;
@@ -24,11 +25,14 @@ sub change_rows
 	return;
 }
 
-# The relay is down while the source changes rows, and then invalidates the slot.
+# The relay is down while the source changes rows, and then invalidates the slot. These statements are lost too.
 sub lose_slot
 {
+	my @statements = @_;
+
 	$relay->stop;
 	change_rows();
+	query($source, $_) foreach @statements;
 	limit_wal(0);
 	wait_until { write_segments($source, 1); query($source, "SELECT wal_status $slot") eq 'lost' } 'the loss of the slot';
 	limit_wal(-1);
@@ -50,13 +54,18 @@ sub are_restored
 }
 
 query($source, "CREATE TABLE $_ (id int PRIMARY KEY, n int); INSERT INTO $_ VALUES (1, 0), (2, 0), (3, 0)") foreach @tables;
+query($source, 'CREATE TABLE gone (id int PRIMARY KEY)');
 create_relay($relay, 'rn', $source, q(options => '{"store": "public[.]stored"}'));
 query($relay, q(CALL kafka.create_pipeline('rn', 'kafka', options => '{"include": "public[.].*", "topic_partitions": 1}')));
 catch_up($relay);
 
 my $before = query($source, 'SELECT clock_timestamp()');
-lose_slot();
+my $gone   = query($relay, q(SELECT 'gone'::regclass::oid));
+lose_slot('INSERT INTO gone VALUES (1)', 'DROP TABLE gone');
 are_restored('the slot is invalidated');
+like(query($relay, qq(SELECT kind, reason, hint FROM kafka.warnings WHERE "table" = $gone)),
+	qr/^versions_lost\|.*public\.gone.*\|No repair sends/, 'a table that was dropped within the gap has a lasting warning');
+follow_warning_hint($relay, $gone, 'versions_lost', [qr/dismiss_warnings/]);
 is(query($relay, "SELECT count(*) FROM kafka.warnings WHERE kind = 'versions_lost' AND reason LIKE '%invalidated the relay%'"),
 	2, 'each table has the lasting warning');
 wait_until { metric($relay, 'rn', 'versions_lost_since') } 'the metric of lost versions';

@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use Hints qw(follow_warning_hint);
+use Hints qw(follow_hint follow_warning_hint);
 use Scenario qw(hold_at terminate_and_set_failpoint);
 use Test::More;
 use TransactionalKafka;
@@ -61,6 +61,12 @@ sub is_restored
 	return is(topic_rows("$name.public.$name"), table_rows($node, $name), $what);
 }
 
+# Returns what kafka.check() says about giving way, for these arguments after the server.
+sub checked
+{
+	return run("SELECT state, hint IS NOT NULL, found FROM kafka.check('kafka', $_[0]) WHERE item = 'giving way'");
+}
+
 create_server($node);
 
 #
@@ -71,6 +77,11 @@ my %obstacles = (
 	gw_message => [ qr/a logical message/, { messages => 'gw' }, q{SELECT pg_logical_emit_message(true, 'gw', 'x')} ],
 	gw_outbox  => [ qr/gw_events: it is an outbox/, {},
 		q{INSERT INTO gw_events VALUES (gen_random_uuid(), 'gw', '1', 'paid', '1')} ],
+	gw_dropped => [ qr/gw_dropped_events: it is an outbox/, {},
+		q{INSERT INTO gw_dropped_events VALUES (gen_random_uuid(), 'gw_dropped', '1', 'paid', '2'); DROP TABLE gw_dropped_events} ],
+	gw_swapped => [ qr/gw_swapped_events: it is an outbox/, {},
+		q{INSERT INTO gw_swapped_events VALUES (gen_random_uuid(), 'gw_swapped', '1', 'paid', '3');
+		ALTER TABLE gw_swapped_events RENAME TO gw_old_events; CREATE TABLE gw_swapped_events (LIKE gw_events INCLUDING ALL)} ],
 	gw_keyless => [ qr/gw_log: its records have no key/, {}, 'INSERT INTO gw_log VALUES (1)' ],
 	gw_rows    => [ qr/auto_repair is not "all"/, { auto_repair => 'rows' } ],
 	gw_none    => [ qr/snapshot is "none"/, { snapshot => 'none' } ],
@@ -98,11 +109,30 @@ run(q{CREATE TABLE gw_events (id uuid PRIMARY KEY, aggregatetype text, aggregate
 	CREATE TABLE gw_still (id int PRIMARY KEY); CREATE TABLE gw_unsent (n int)});
 run(q{SELECT kafka.add_table('gw_outbox', 'gw_events', '{"route": "outbox"}'), kafka.add_table('gw_keyless', 'gw_log'),
 	kafka.add_table('gw_paused', 'gw_still')});
+run(qq{CREATE TABLE ${_}_events (LIKE gw_events INCLUDING ALL); SELECT kafka.add_table('$_', '${_}_events', '{"route": "outbox"}')})
+  foreach qw(gw_dropped gw_swapped);
 foreach my $name ('gw_paused', sort keys %obstacles)
 {
 	settle($node, $name);
 	run("CALL kafka.pause('$name')");
 }
+
+# kafka.check() names the tables beforehand, with the obstacles that the metrics show below.
+foreach my $name (grep { $_ ne 'gw_produce' } sort keys %obstacles)
+{
+	like(checked("'$name'") =~ s/\((.*)\): (.*)/$2: $1/r, qr/^ok\|t\|.*$obstacles{$name}[0]/m, "$name: check() foresees it");
+}
+is(checked(q('gw_paused')), 'ok|f|no table prevents it', 'check() names no table that a repair restores');
+run(q{CREATE TABLE gw_ranged (id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE gw_log2 (LIKE gw_log);
+	ALTER TABLE gw_log2 REPLICA IDENTITY FULL; CREATE TABLE gw_loose (id int PRIMARY KEY, n int NOT NULL);
+	ALTER TABLE gw_loose REPLICA IDENTITY FULL});
+is( checked(q('gw_planned', '{gw_still, gw_log, gw_ranged, gw_log2, gw_loose}',
+		options => '{"tables": {"gw_loose": {"key": "n"}}}')) =~ s/^ok\|t\|a change of each of these tables prevents it //mgr,
+	join("\n",
+		'(its records have no key): public.gw_log, public.gw_log2',
+		'(the records of its topic expire): public.gw_ranged',
+		'(it has the warning key_not_unique): public.gw_loose'),
+	'... and each of those that would hinder a planned pipeline');
 
 # None of these is an obstacle for gw_paused: the event is rolled back, and the other changes are not its own.
 my $before = run('SELECT clock_timestamp()');
@@ -134,7 +164,8 @@ foreach my $name (sort keys %obstacles)
 	run("CALL kafka.resume('$name')");
 	settle($node, $name);
 }
-is(join(' ', map { $_->{payload} } map { consume_until($_, 1) } qw(gw.events outbox.event.gw)), 'x 1', 'the events arrive');
+is(join(' ', map { $_->{payload} } map { consume_until($_, 1) } qw(gw.events outbox.event.gw outbox.event.gw_dropped
+	outbox.event.gw_swapped)), 'x 1 2 3', 'the events arrive');
 is(run(q{SELECT count(*) FROM kafka.warnings WHERE kind = 'versions_lost' AND pipeline <> 'gw_paused'}), 0,
 	'these pipelines have lost nothing');
 run("CALL kafka.drop_pipeline('$_')") foreach sort keys %obstacles;
@@ -195,6 +226,82 @@ foreach my $i (0 .. $#steps)
 		metric($node, 'gw_paused', 'retained_wal_bytes < 6 * 2 ^ 20') eq 't'
 	} 'the running pipeline to release its WAL';
 }
+run(q{CALL kafka.drop_pipeline('gw_paused')});
+
+#
+# Tables leave their topics during an outage. That doesn't end giving way.
+#
+my @swapped = qw(at_once in_steps emptied afterwards);
+my @keeping = qw(renamed archived);
+
+# Returns the statements that make a filled successor. It lacks a row of the table, and has another one.
+sub copy_table
+{
+	return "CREATE TABLE m.$_[0]_new (LIKE m.$_[0] INCLUDING ALL);
+		INSERT INTO m.$_[0]_new SELECT * FROM m.$_[0] WHERE id <> 2 UNION SELECT 9, 9;";
+}
+
+sub take_name { return "ALTER TABLE m.$_[0]_new RENAME TO $_[0];"; }
+
+run('CREATE SCHEMA m; CREATE TABLE m.parts (id int PRIMARY KEY, n int) PARTITION BY LIST (id)');
+run("CREATE TABLE m.part_$_ PARTITION OF m.parts FOR VALUES IN ($_, 1$_)") foreach 1 .. 3;
+run("CREATE TABLE $_ (id int PRIMARY KEY, n int)") foreach 'removed', map { "m.$_" } @swapped, @keeping, qw(dropped dropped_later);
+run("INSERT INTO $_ VALUES (1, 0), (2, 0), (3, 0)") foreach map { "m.$_" } @swapped, @keeping, qw(dropped dropped_later parts);
+create_pipeline($node, 'gw_left', tables => ['removed'], options => { include => 'm[.].*', topic_partitions => 1 });
+use_brokers('127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port());
+wait_for_state($node, 'gw_left', 'retrying');
+
+change_rows($_) foreach 'removed', map { "m.$_" } @swapped, @keeping, qw(dropped dropped_later);
+run('BEGIN;' . copy_table('at_once') . 'DROP TABLE m.at_once;' . take_name('at_once') . 'COMMIT');
+run($_) foreach copy_table('in_steps'), 'DROP TABLE m.in_steps', take_name('in_steps');
+run($_) foreach map { copy_table($_), "BEGIN; ALTER TABLE m.$_ RENAME TO ${_}_old;" . take_name($_) . 'COMMIT' } @keeping;
+run($_) foreach 'DROP TABLE m.renamed_old', 'DELETE FROM m.emptied', 'DROP TABLE m.emptied', 'DROP TABLE m.dropped';
+run($_) foreach 'CREATE TABLE m.scratch (id int PRIMARY KEY)', 'INSERT INTO m.scratch VALUES (1)', 'DROP TABLE m.scratch';
+run($_) foreach 'INSERT INTO m.parts VALUES (11, 0), (12, 0), (13, 0)', 'DROP TABLE m.part_1',
+  'ALTER TABLE m.parts DETACH PARTITION m.part_2', 'UPDATE m.parts SET n = 1', q{SELECT kafka.remove_table('gw_left', 'removed')};
+change_rows("m.$_") foreach qw(at_once in_steps), @keeping;
+
+my $changes_end = run('SELECT pg_current_wal_lsn()');
+wait_until {
+	write_segments($node, 1, \&await_room);
+	run("SELECT confirmed_flush_lsn >= '$changes_end' OR wal_status = 'lost' FROM pg_replication_slots") eq 't'
+} 'the slot to pass the changes';
+is(metric($node, 'gw_left', 'wal_obstacle'), '', 'no table that has left is an obstacle');
+
+# These tables leave, or get their successors, when their changes are passed over already.
+run('BEGIN;' . copy_table('afterwards') . 'DROP TABLE m.afterwards;' . take_name('afterwards') . 'COMMIT');
+run('DROP TABLE m.dropped_later; CREATE TABLE m.emptied (id int PRIMARY KEY, n int); INSERT INTO m.emptied VALUES (9, 9)');
+
+use_brokers(broker());
+wait_for_state($node, 'gw_left', 'running');
+my $names = join ', ', map { "'m.$_'::regclass" } @swapped;
+wait_until { run(qq{SELECT count(*) FROM kafka.warnings WHERE "table" IN ($names) AND kind <> 'versions_lost'}) eq '0' }
+  'the repairs of the swapped tables';
+settle($node, 'gw_left');
+is(topic_rows("gw_left.m.$_"), table_rows($node, "m.$_"), "swapped $_: the topic equals the table") foreach @swapped;
+
+# The old table has outlived the swap, or was a partition. So stale keys stay until the user decides.
+foreach my $name (@keeping, 'parts')
+{
+	wait_until { run(qq{SELECT auto_repair FROM kafka.warnings WHERE "table" = 'm.$name'::regclass AND kind = 'skipped'}) =~ /keys stay/ }
+	  "the repair of $name";
+	settle($node, 'gw_left');
+	is(topic_rows("gw_left.m.$name") =~ s/^1=0 2=0 (?:3=0 )?//r, table_rows($node, "m.$name"),
+		"$name: the topic has the table's rows, beside stale keys of which a warning tells");
+}
+follow_warning_hint($node, 'm.renamed', 'skipped', [qr/delete_stale/]);
+is(topic_rows('gw_left.m.renamed'), table_rows($node, 'm.renamed'), '... and its hint makes the topic equal the table');
+is(run(q{SELECT count(*) FROM kafka.verifications WHERE "table" = 'm.archived_old'::regclass}), 0, 'the archive gets no repair');
+
+my $lost = q{FROM kafka.warnings WHERE kind = 'versions_lost' AND hint ^@ 'No repair sends'};
+is( run(qq{SELECT string_agg(name, ' ' ORDER BY name COLLATE "C") FROM (SELECT substring(reason FROM 'table (\\S+)') AS name $lost) w}),
+	'm.afterwards m.dropped m.dropped_later m.emptied m.part_1 m.part_2 m.scratch public.removed',
+	'each table that has left with changes that were passed over has a lasting warning');
+like(run("SELECT reason $lost AND reason ~ 'part_1'"), qr/^table m.part_1 has left topic "gw_left.m.parts", which lacks its changes from /,
+	'... which names the topic');
+follow_hint($node, $_, [qr/dismiss_warnings/]) foreach split /\n/, run("SELECT hint $lost");
+is(run("SELECT count(*) $lost"), 0, '... until its hint is followed');
+
 is(logged($node, qr/stops as/), 0, 'no start has taken a passed checkpoint for one that Kafka has lost');
 is(logged($node, qr/invalidating (?:obsolete )?(?:replication )?slot/), 0, 'no slot was invalidated');
 
