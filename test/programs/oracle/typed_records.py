@@ -10,10 +10,10 @@ import datetime
 import functools
 import json
 import math
-import struct
 import subprocess
 import sys
 import tempfile
+from ctypes import c_float
 
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.schema_registry import SchemaRegistryClient
@@ -57,7 +57,7 @@ def deserializer(schema_id):
 def shortest(number):
     """Returns the shortest number that is the same float of 32 bits."""
     return next(n for n in (float(f'{number:.{digits}g}') for digits in range(1, 10))
-                if struct.pack('f', n) == struct.pack('f', number))
+                if bytes(c_float(n)) == bytes(c_float(number)))
 
 
 def as_json(field, value):
