@@ -1,5 +1,10 @@
+import gc
 import sys
 
 from .commands import main
 
-sys.exit(main())
+# Most objects come from imports and live until the exit. Searching them for cycles would take a fifth of a short command.
+gc.set_threshold(100_000)
+status = main()
+gc.freeze()
+sys.exit(status)
