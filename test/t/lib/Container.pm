@@ -24,7 +24,8 @@ sub new
 	my $node   = PostgreSQL::Test::Cluster->new($name);
 	my $folder = PostgreSQL::Test::Utils::tempdir();
 	my %server = (
-		PATH                 => "$folder:$top/test/container/images:$ENV{PATH}",
+		PATH                 => "$folder:$top/test/container/images:$top/test/t/tools/quick_initdb:$ENV{PATH}",
+		TK_INITDB_TEMPLATES  => $PostgreSQL::Test::Utils::tmp_check,
 		PGDATA               => $node->data_dir,
 		PGHOST               => $node->host,
 		PGPORT               => $node->port,

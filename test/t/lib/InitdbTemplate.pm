@@ -9,38 +9,47 @@ use Digest::MD5 qw(md5_hex);
 use Fcntl qw(LOCK_EX);
 use KafkaRequest ();
 use List::Util qw(first);
-use PostgreSQL::Test::Utils ();
 use Time::HiRes qw(gettimeofday);
-
-my $run = \&PostgreSQL::Test::Utils::system_or_bail;
 
 # The same as $node->init(%parameters).
 sub init
 {
 	my ($node, %parameters) = @_;
+	my $original = \&PostgreSQL::Test::Utils::system_or_bail;
 
 	# PostgreSQL's own INITDB_TEMPLATE, from version 17 on, would give all servers the same identifier.
-	local *PostgreSQL::Test::Utils::system_or_bail = sub { $_[0] eq 'initdb' ? copy($node->data_dir, @_) : $run->(@_) };
+	local *PostgreSQL::Test::Utils::system_or_bail = sub {
+		$_[0] eq 'initdb' ? copy($PostgreSQL::Test::Utils::tmp_check, $node->data_dir, @_) : $original->(@_);
+	};
 	$node->init(%parameters);
 	return;
 }
 
-# There is one template for each command line and environment. The first test that needs it creates it.
+sub run
+{
+	my (@command) = @_;
+
+	system(@command) == 0 or die "@command has failed\n";
+	return;
+}
+
+# Fills the directory as the command would. The folder $templates has one template for each command line and
+# environment. The first test that needs a template creates it.
 sub copy
 {
-	my ($directory, @command) = @_;
+	my ($templates, $directory, @command) = @_;
 	my @kind = ((grep { $_ ne $directory } @command), map { "$_=$ENV{$_}" } grep { /^(PATH|TZ|LANG|LC_.*)$/ } sort keys %ENV);
-	my $template = "$PostgreSQL::Test::Utils::tmp_check/initdb_" . md5_hex(join "\0", @kind);
+	my $template = "$templates/initdb_" . md5_hex(join "\0", @kind);
 
 	open my $lock, '>', "$template.lock" or die "$template.lock: $!";
 	flock $lock, LOCK_EX or die "$template.lock: $!";
 	if (!-d $template)
 	{
-		$run->(map { $_ eq $directory ? "$template.$$" : $_ } @command);
+		run(map { $_ eq $directory ? "$template.$$" : $_ } @command);
 		rename "$template.$$", $template or die "$template: $!";
 	}
 	close $lock;
-	$run->('cp', '-RPp', $template, $directory);
+	run('cp', '-RPpT', $template, $directory);
 	set_new_identifier($directory);
 	return;
 }
@@ -52,7 +61,10 @@ sub set_new_identifier
 	my ($seconds, $microseconds) = gettimeofday;
 	my $identifier = pack 'Q', $seconds << 32 | $microseconds << 12 | $$ & 0xfff;
 	my $file = "$directory/global/pg_control";
-	my $control = PostgreSQL::Test::Utils::slurp_file($file);
+
+	open my $in, '<:raw', $file or die "$file: $!";
+	read $in, my $control, -s $file or die "$file: $!";
+	close $in;
 	my $checksum = sub { pack 'L', KafkaRequest::crc32c(substr $control, 0, $_[0]) };
 
 	# The checksum is the last field, whose place depends on the version. Zeros follow it.

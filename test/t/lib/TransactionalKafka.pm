@@ -20,7 +20,7 @@ use JSON::XS ();
 use KafkaRequest ();
 use Kcat qw(kcat_read);
 use KeptSession ();
-use List::Util qw(min);
+use List::Util qw(max min);
 use POSIX qw(WNOHANG);
 use Pool ();
 use Session ();
@@ -72,8 +72,8 @@ my @brokers;
 our $polls;
 
 # wait_until { condition } $what [, $timeout in s]: returns the condition's value when it is true. After the timeout,
-# dies with "timed out waiting for $what", which may be a function that returns the text. Most conditions start a
-# process, so a long wait asks less often.
+# dies with "timed out waiting for $what", which may be a function that returns the text. A long wait asks less often, and
+# so does one whose condition is costly, so that polls leave the CPU to the servers that they wait for.
 sub wait_until(&$;$)
 {
 	my ($condition, $what, $timeout) = @_;
@@ -83,11 +83,12 @@ sub wait_until(&$;$)
 	local $polls = {};
 	for (;;)
 	{
+		my $asked = time;
 		my $value = $condition->();
 
 		return $value if $value;
 		croak 'timed out waiting for ' . (ref $what ? $what->() : $what) if time > $end;
-		select undef, undef, undef, min(0.02 + (time - $begin) / 10, 0.25);
+		select undef, undef, undef, max(min(0.02 + (time - $begin) / 10, 0.25), min(2 * (time - $asked), 1));
 	}
 }
 
