@@ -97,9 +97,9 @@ sub tell_story
 
 sub run_rebuild_story
 {
-	my ($sink) = @_;
+	my ($sink, @setups) = @_;
 
-	return run_story(\&tell_story, $sink);
+	return run_story(\&tell_story, $sink, @setups);
 }
 
 1;

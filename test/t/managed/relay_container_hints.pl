@@ -313,27 +313,26 @@ is(run('sql', q(SELECT 1, NULL, '100%'; SELECT 2)), "0: 1\t\t100%\n2\n", 'sql pr
 like(run('sql', 'SELEC'), qr/^3: ERROR:  syntax error/, 'sql exits with 3 after an error');
 
 #
-# 500 tables
+# More tables than a screen has lines
 #
-at_source(q(DO $$ BEGIN FOR i IN 1 .. 500 LOOP
-	EXECUTE format('CREATE TABLE many_%s (id int PRIMARY KEY); INSERT INTO many_%1$s VALUES (1)', i);
-	END LOOP; END $$));
+my $many = by_tier(50, 500);
+at_source(join ';', map { "CREATE TABLE many_$_ (id int PRIMARY KEY); INSERT INTO many_$_ VALUES (1)" } 1 .. $many);
 await_relay();
-at_source('CREATE TABLE many_keyless (id int); TRUNCATE ' . join ', ', map { "many_$_" } 1 .. 500);
+at_source('CREATE TABLE many_keyless (id int); TRUNCATE ' . join ', ', map { "many_$_" } 1 .. $many);
 await_relay();
 
 # A scan would wait for this lock.
 my $locker = $source->background_psql('postgres');
-$locker->query_safe('BEGIN; LOCK ' . join ', ', 'docs', map { "many_$_" } 1 .. 500);
+$locker->query_safe('BEGIN; LOCK ' . join ', ', 'docs', map { "many_$_" } 1 .. $many);
 my $start = time;
 $status = run('status');
 note sprintf "status took %.2f s:\n%s", time - $start, $status;
 $locker->quit;
-cmp_ok($status =~ tr/\n//, '<', 40, 'the status of 500 tables fits on a screen');
+cmp_ok($status =~ tr/\n//, '<', 40, "the status of $many tables fits on a screen");
 like($status, qr/-\n odd +\| public.many_keyless +\| \(not sent\) +\| +\| not_sent\n/,
 	'a table that is not sent is first');
 like($status, qr/^\.\.\. and \d+ more, .*status --all/m, 'status says how to see the other tables');
-is(scalar(() = run(qw(status --all)) =~ /^ odd +\| public.many_\d+ +\| cloned.public.many_\d+ +\| done/mg), 500,
+is(scalar(() = run(qw(status --all)) =~ /^ odd +\| public.many_\d+ +\| cloned.public.many_\d+ +\| done/mg), $many,
 	'--all lists each table with its topic and snapshot');
 is(run('remove', '--yes', '--force', '--timeout', 1) =~ s/:.*//sr, 0, 'the relay is removed');
 

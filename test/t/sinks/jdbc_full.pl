@@ -1,4 +1,5 @@
 # The JDBC sink's variant of examples/README.md: with REPLICA IDENTITY FULL, new NOT NULL columns need column_defaults.
+# The short tier has no relay, which jdbc.pl has.
 package Sink::JdbcFull;    ## no critic (RequireFilenameMatchesPackage)
 
 use strict;
@@ -7,6 +8,7 @@ use warnings;
 use parent 'Sink::Jdbc';
 
 use SinkStory;
+use Tier qw(is_check_all);
 
 sub list_migrations { return; }
 
@@ -19,4 +21,4 @@ sub adapt_recipe
 	return $text =~ s/envelope: plain/column_defaults: schema/r =~ s/"envelope": "plain"/"column_defaults": "schema"/r;
 }
 
-run_sink_story(__PACKAGE__->new);
+run_sink_story(__PACKAGE__->new, is_check_all() ? () : 'server');

@@ -8,6 +8,7 @@ use parent 'Sink::Jdbc';
 
 use HTTP::Tiny ();
 use JSON::XS ();
+use List::Util qw(sample);
 use ManagedSource;
 use Test::More;
 use TransactionalKafka;
@@ -126,6 +127,9 @@ sub check_more
 	my ($self, $story) = @_;
 	my @omitted = grep { $story->{file} =~ /every_type\\\.$_->{name}', mask: omit/ } list_columns();
 
+	# Each probe starts a connector, so the short tier has two.
+	seed();
+	@omitted = sample 2, @omitted unless is_check_all();
 	$self->check_tables($story);
 	$self->drop_connector;
 	query($story->{source}, "CREATE TABLE probe_$_->{name} (id int PRIMARY KEY, probed $_->{type});"
