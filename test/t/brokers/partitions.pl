@@ -144,7 +144,7 @@ subtest 'a record for a partition that the producer has not heard of' => sub {
 		[ '1 first', '3 second' ], 'it is there');
 };
 
-# torn_topic.pl has a topic that keeps its number of partitions.
+# recreated_topics.pl has a topic that keeps its number of partitions.
 foreach my $partitions (is_check_all() ? (2, 4) : 2)
 {
 	my $name = "anew_$partitions";

@@ -204,34 +204,6 @@ settle($node, 'bad_timeout');
 is(pipeline_field($node, 'bad_timeout', 'state'), 'running', '… heals');
 query($node, q(CALL kafka.drop_pipeline('bad_timeout', force => true)));
 
-# a record that is larger than the client may send, and one that is larger than the topic accepts
-# The short tier has these in records/sizes.pl and limits/bounds.pl.
-if (is_check_all())
-{
-	create_server($node, name => 'small', options => { 'message.max.bytes' => 100000 });
-	query($node, 'TRUNCATE t');
-	create_pipeline($node, 'bad_large', tables => ['t'], server => 'small', options => { envelope => 'plain' });
-	query($node, q(INSERT INTO t VALUES (3, 'before'); INSERT INTO t VALUES (4, repeat('x', 200000)); INSERT INTO t VALUES (5, 'after')));
-	wait_for_state($node, 'bad_large', 'failed');
-	like(pipeline_field($node, 'bad_large', "reason || ' ' || hint"), qr/bad_large\.public\.t.*message\.max\.bytes/s,
-		'a record over message.max.bytes: the topic and the option are named');
-	unlike(pipeline_field($node, 'bad_large', 'reason'), qr/xxx/, '… without the record');
-	query($node, q(ALTER SERVER small OPTIONS (SET "message.max.bytes" '1000000')));
-	query($node, q(CALL kafka.resume('bad_large')));
-	is_deeply([ map { length $_->{payload} } consume_until('bad_large.public.t', 3) ], [ 24, 200018, 23 ],
-		'… nothing is lost or twice once it is allowed');
-	query($node, q(CALL kafka.drop_pipeline('bad_large', force => true)));
-
-	create_topic('bad_limit.public.t', { 'max.message.bytes' => 50000 });
-	query($node, 'DELETE FROM t WHERE id <> 5');
-	create_pipeline($node, 'bad_limit', tables => ['t'], options => { envelope => 'plain' });
-	query($node, q(UPDATE t SET note = repeat('y', 100000) WHERE id = 5));
-	wait_for_state($node, 'bad_limit', 'failed');
-	like(pipeline_field($node, 'bad_limit', "reason || ' ' || hint"), qr/bad_limit\.public\.t.*max\.message\.bytes/s,
-		'the same for a record that the broker refuses as too large');
-	query($node, q(CALL kafka.drop_pipeline('bad_limit', force => true)));
-}
-
 #
 # create_pipeline() waits for a transaction that has written, names it, and can be cancelled.
 #

@@ -378,60 +378,6 @@ records_are('rec_append.public.keyless', \&shown, ['- {"a":1}'], 'without a key'
 $node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_', force => true)") foreach 'id', 'idp', 'append';
 
 #
-# Values that aren't in the WAL: a TOASTed value that an UPDATE didn't change
-#
-# The short tier has these in row_images.pl.
-if (is_check_all())
-{
-	query($node, <<'SQL');
-CREATE TABLE toast (id int PRIMARY KEY, n int, a int[], t text);
-ALTER TABLE toast ALTER a SET STORAGE EXTERNAL, ALTER t SET STORAGE EXTERNAL;
-CREATE TABLE toast_full (LIKE toast INCLUDING ALL);
-ALTER TABLE toast_full REPLICA IDENTITY FULL;
-SQL
-	create_pipeline($node, 'rec_toast', tables => [ 'toast', 'toast_full' ]);
-	create_pipeline($node, 'rec_toastp', tables => [ 'toast', 'toast_full' ], options => { envelope => 'plain' });
-	query($node, <<"SQL") foreach 'toast', 'toast_full';
-INSERT INTO $_ SELECT 1, 1, array_agg(i), repeat('x', 5000) FROM generate_series(1, 1000) i;
-UPDATE $_ SET n = 2;
-UPDATE $_ SET t = 'short';
-SQL
-	my $array = '[' . join(',', 1 .. 1000) . ']';
-	my $long = 'x' x 5000;
-	my $gone = '"__debezium_unavailable_value"';
-	records_are('rec_toast.public.toast', \&brief,
-		[
-			"{\"id\":1} {\"before\":null,\"after\":{\"id\":1,\"n\":1,\"a\":$array,\"t\":\"$long\"},\"op\":\"c\"}",
-			"{\"id\":1} {\"before\":null,\"after\":{\"id\":1,\"n\":2,\"a\":$gone,\"t\":$gone},\"op\":\"u\"}",
-			"{\"id\":1} {\"before\":null,\"after\":{\"id\":1,\"n\":2,\"a\":$gone,\"t\":\"short\"},\"op\":\"u\"}"
-		],
-		'debezium: unavailable values are marked');
-	my @toast = new_records('rec_toastp.public.toast', 3);
-	is_deeply([ map { shown($_) } @toast ],
-		[
-			"{\"id\":1} {\"id\":1,\"n\":1,\"a\":$array,\"t\":\"$long\"}",
-			'{"id":1} {"id":1,"n":2}',
-			'{"id":1} {"id":1,"n":2,"t":"short"}'
-		],
-		'plain: it is absent');
-	is_deeply([ map { $_->{headers}->{'pg.unavailable'} } @toast ], [ undef, '["a","t"]', '["a"]' ], '… and named in a header');
-	records_are('rec_toast.public.toast_full', \&brief,
-		[
-			"{\"id\":1} {\"before\":null,\"after\":{\"id\":1,\"n\":1,\"a\":$array,\"t\":\"$long\"},\"op\":\"c\"}",
-			"{\"id\":1} {\"before\":{\"id\":1,\"n\":1,\"a\":$array,\"t\":\"$long\"},\"after\":{\"id\":1,\"n\":2,\"a\":$array,\"t\":\"$long\"},\"op\":\"u\"}",
-			"{\"id\":1} {\"before\":{\"id\":1,\"n\":2,\"a\":$array,\"t\":\"$long\"},\"after\":{\"id\":1,\"n\":2,\"a\":$array,\"t\":\"short\"},\"op\":\"u\"}"
-		],
-		'REPLICA IDENTITY FULL has the real value');
-	is_deeply([ map { shown($_) } new_records('rec_toastp.public.toast_full', 3) ],
-		[
-			"{\"id\":1} {\"id\":1,\"n\":1,\"a\":$array,\"t\":\"$long\"}", "{\"id\":1} {\"id\":1,\"n\":2,\"a\":$array,\"t\":\"$long\"}",
-			"{\"id\":1} {\"id\":1,\"n\":2,\"a\":$array,\"t\":\"short\"}"
-		],
-		'… plain');
-	$node->safe_psql('postgres', "CALL kafka.drop_pipeline('rec_$_', force => true)") foreach 'toast', 'toastp';
-}
-
-#
 # Shapes of tables: partitions are sent to the root's topic with the root's columns; generated, dropped and added
 # columns; no columns; names.
 #

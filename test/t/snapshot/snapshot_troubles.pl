@@ -131,26 +131,4 @@ create_pipeline($node, 'tr_lure', tables => ['lure'], options => { snapshot => '
 is_deeply([ map { value($_)->{after}->{id} } consume_until('tr_lure.public.lure', 2) ], [ 1, 2 ], 'a table with policies, triggers and rules is copied');
 is(logged($node, qr/ERROR:  trap:/), 0, '… without running any of them');
 
-#
-# A table that is locked for long doesn't keep others waiting
-#
-# The short tier has this in snapshot_states.pl.
-if (is_check_all())
-{
-	query($node, 'CREATE TABLE tr_a (id int PRIMARY KEY); CREATE TABLE tr_b (id int PRIMARY KEY); INSERT INTO tr_a VALUES (1); INSERT INTO tr_b VALUES (2)');
-
-	# The first copy must come after the lock.
-	create_pipeline($node, 'tr_locked', tables => [ 'tr_a', 'tr_b' ], options => { snapshot => 'none', topic_partitions => 1 });
-	my $holder = $node->background_psql('postgres');
-	$holder->query_safe('BEGIN; LOCK TABLE tr_a');
-	query($node, q(SELECT kafka.resync('tr_locked')));
-	is_deeply([ values_of('after.id', consume_until('tr_locked.public.tr_b', 1, settle => 0)) ], [2],
-		'a table is copied while the one before it is locked');
-	is(scalar(consume('tr_locked.public.tr_a')), 0, '… which is not');
-	$holder->query_safe('COMMIT');
-	$holder->quit;
-	is_deeply([ values_of('after.id', consume_until('tr_locked.public.tr_a', sub { grep { value($_)->{op} eq 'r' } @_ })) ], [1],
-		'… until the lock is gone');
-}
-
 done_testing();
