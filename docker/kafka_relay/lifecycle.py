@@ -13,6 +13,10 @@ from .status import list_pipelines, list_snapshots, read_relay
 from .status_text import describe_snapshot, fill
 from .terminal import ask, confirm, shorten
 
+LIST_REPAIRS = """
+SELECT DISTINCT p.name, w."table"::regclass::text FROM kafka.warning w JOIN kafka.pipeline p USING (pipeline_id)
+WHERE w.retry_at IS NOT NULL OR kafka.is_healing(pipeline_id, w."table", kind) ORDER BY 1, 2"""
+
 
 def find_relay(session: Session) -> str:
     name: str | None = session.fetch("SELECT name FROM kafka.relay")
@@ -65,8 +69,10 @@ def describe_losses(session: Session, pipelines: list[str]) -> list[str]:
     lines += [f'the changes that pipeline "{each["name"]}" has not sent; its state is {each["state"]}'
               + fill(", and its lag {:.0f} s", each["lag_seconds"])
               for each in list_pipelines(session) if each["name"] in pipelines]
-    return lines + [f"the remaining rows of {describe_snapshot(each)}" for each in list_snapshots(session)
-                    if each["pipeline"] in pipelines]
+    lines += [f"the remaining rows of {describe_snapshot(each)}" for each in list_snapshots(session)
+              if each["pipeline"] in pipelines]
+    return lines + [f'the automatic repair of table {table} in pipeline "{name}"'
+                    for name, table in session.run(LIST_REPAIRS) if name in pipelines]
 
 
 def find_backlog(session: Session, pipelines: list[str], seconds: int) -> str | None:

@@ -6,6 +6,8 @@
  * WAL has any, so a pipeline that is paused or has failed counts as having some.  A pipeline that must not send, as on
  * a clone, owes Kafka nothing.
  *
+ * An automatic repair that the pipeline owes counts as unsent too (review/owed_repairs.c).
+ *
  * A backlog may take hours, so only the time without progress is limited.  That also ends the wait for a worker that
  * needs a lock of the caller's transaction.
  */
@@ -17,21 +19,29 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
+#include "utils/timestamp.h"
 
 #include "api/drain.h"
 #include "api/operations.h"
 #include "base/clock.h"
 #include "base/process.h"
+#include "base/subtransaction.h"
 #include "launcher/scout.h"
 #include "options/permit.h"
 #include "own_catalog/handover.h"
 #include "own_catalog/members.h"
+#include "own_catalog/oids.h"
 #include "own_catalog/relay_copies.h"
 #include "publishing/definition_checks.h"
 #include "registry/entries.h"
+#include "registry/healing.h"
+#include "review/owed_repairs.h"
 #include "slots/slot.h"
 #include "slots/wal_reader.h"
+#include "tables/sending.h"
 
 PG_FUNCTION_INFO_V1(tk_find_unsent);
 
@@ -41,6 +51,11 @@ PG_FUNCTION_INFO_V1(tk_find_unsent);
 /* The wait ends when the pipeline or its relay has been failing for so long, or has made no progress for so long. */
 #define FAILING_MS 10000
 #define STALLED_MS 60000
+
+/* Planning thousands of repairs takes long, so the next poll waits so many times as long as the last one has taken. */
+#define POLL_PAUSE_FACTOR 5
+
+#define PAUSED "The pipeline is paused."
 
 TkArrivalState (*tk_relay_arrival_hook) (TkArrival *arrival) = NULL;
 
@@ -57,6 +72,10 @@ typedef struct Drain
 	TkArrival	arrival;
 	bool		is_barred;		/* the pipeline must not send */
 	const char *obstacle;		/* a sentence that says why Kafka may lack changes; NULL: none is known */
+	const char *remedy;			/* the first words of the hint; NULL: the pipeline must run */
+	TimestampTz repairs_until;	/* later events ask for no repair that is waited for; 0: not set yet */
+	TkOwedRepairs owed;			/* by the latest poll */
+	bool		is_paused;		/* likewise; the catalog tells that before the registry does */
 } Drain;
 
 /* On a clone a pipeline stops in one of the last three states. */
@@ -128,7 +147,7 @@ can_go_on(Drain *drain)
 	else if (tk_state_is_sticky(entry->state))
 		drain->obstacle = describe_state(drain);
 	else if (!entry->wanted && entry->state != TK_STATE_STANDBY)	/* that state outlasts a promotion briefly */
-		drain->obstacle = "The pipeline is paused.";
+		drain->obstacle = PAUSED;
 	return !drain->is_barred && drain->obstacle == NULL;
 }
 
@@ -241,7 +260,91 @@ await_snapshots(Drain *drain)
 	return waited;
 }
 
-/* The worker learns of a snapshot from the WAL, and the stream sends some rows in a snapshot's place. */
+/* Fills in drain->owed.  Returns false, so that the subtransaction is rolled back and keeps no lock. */
+static bool
+read_owed_repairs(void *arg)
+{
+	Drain	   *drain = arg;
+	const TkDefinition *d;
+	Privileged	saved;
+
+	AcceptInvalidationMessages();
+	tk_begin_privileged(&saved);
+	PushActiveSnapshot(GetLatestSnapshot());
+	if ((d = tk_definition_by_id(drain->definition->pipeline_id)) != NULL)
+	{
+		drain->owed = tk_find_owed_repairs(d, drain->repairs_until);
+		drain->is_paused = !d->enabled && !d->dropping;
+	}
+	PopActiveSnapshot();
+	tk_end_privileged(&saved);
+	return false;
+}
+
+/* Returns whether a repair is owed.  drain->owed is in this context, and valid until the next call. */
+static bool
+poll_repairs(Drain *drain, MemoryContext context)
+{
+	MemoryContext caller = MemoryContextSwitchTo(context);
+	int64		began_us = tk_now_us();
+
+	MemoryContextReset(context);
+	drain->owed.tables = NIL;
+	tk_retry_beside_ddl(read_owed_repairs, drain);
+	MemoryContextSwitchTo(caller);
+	drain->poll_ms = Max(drain->poll_ms, POLL_PAUSE_FACTOR * (tk_now_us() - began_us) / 1000);
+	if (drain->is_paused)
+		drain->obstacle = PAUSED;
+	return drain->owed.tables != NIL;
+}
+
+/* Does the pipeline fail, or has a repair failed so often that the wait would end before the next attempt? */
+static bool
+is_repair_failing(const Drain *drain)
+{
+	return drain->entry.state == TK_STATE_RETRYING ||
+		(drain->owed.due_at > TimestampTzPlusMilliseconds(GetCurrentTimestamp(), STALLED_MS) &&
+		 !tk_is_repairing(&drain->entry.entry->verifying));
+}
+
+/* Ends the wait, with the owed repair as its obstacle. */
+static void
+blame_repair(Drain *drain)
+{
+	const TkOwedRepairs *owed = &drain->owed;
+
+	drain->obstacle = psprintf("The pipeline has yet to repair %s%s%s. %s", owed->subject,
+							   owed->outcome != NULL ? ": " : "", owed->outcome != NULL ? owed->outcome : "",
+							   describe_state(drain));
+	drain->remedy = "Remove what hinders the repair, or follow its hint in the view kafka.warnings";
+}
+
+/* Returns true if it had to wait.  Only the progress of the owed repairs prolongs the wait. */
+static bool
+await_repairs(Drain *drain)
+{
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "transactional_kafka owed repairs",
+												  ALLOCSET_DEFAULT_SIZES);
+	bool		waited = false;
+
+	if (drain->repairs_until == 0)
+		drain->repairs_until = GetCurrentTimestamp();
+	while (can_go_on(drain) && poll_repairs(drain, context))
+	{
+		uint64		progress = tk_find_repair_progress(drain->entry.entry, drain->owed.tables);
+
+		waited = true;
+		if (!wait_patiently(drain, progress + list_length(drain->owed.tables), is_repair_failing(drain)))
+			blame_repair(drain);
+	}
+	MemoryContextDelete(context);
+	return waited;
+}
+
+/*
+ * The worker learns of a snapshot from the WAL, and the stream sends some rows in a snapshot's place.  Either may give
+ * a warning, so repairs come last.  A repair that seems over may only wait for a relay to compare its table.
+ */
 static Drain
 find_unsent(const TkDefinition *d, int64 give_up)
 {
@@ -249,8 +352,11 @@ find_unsent(const TkDefinition *d, int64 give_up)
 
 	await_source(&drain);
 	await_commits(&drain);
-	if (await_snapshots(&drain))
-		await_commits(&drain);
+	do
+	{
+		if (await_snapshots(&drain))
+			await_commits(&drain);
+	} while (await_repairs(&drain));
 	return drain;
 }
 
@@ -273,16 +379,21 @@ has_lost_slot(const TkDefinition *d)
 		tk_slot_state(tk_slot_name(MyDatabaseId, d->pipeline_id), &confirmed) != TK_SLOT_GOOD;
 }
 
+/* Raises an error if the wait has met an obstacle.  relay: its name if that is to be dropped, or NULL. */
 static void
-refuse_drop(const TkDefinition *d, const char *obstacle)
+refuse_drop(const Drain *drain, const char *relay)
 {
-	if (obstacle != NULL)
+	const char *name = drain->definition->name;
+
+	if (drain->obstacle != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("cannot drop pipeline \"%s\", because Kafka may lack some of its changes", d->name),
-				 errdetail_internal("%s", obstacle),
-				 errhint("Get the pipeline running, and repeat the call. To give these changes up, "
-						 "CALL kafka.drop_pipeline(%s, force => true).", quote_literal_cstr(d->name))));
+				 relay != NULL ?
+				 errmsg("cannot drop relay \"%s\", because Kafka may lack changes of pipeline \"%s\"", relay, name) :
+				 errmsg("cannot drop pipeline \"%s\", because Kafka may lack some of its changes", name),
+				 errdetail_internal("%s", drain->obstacle),
+				 errhint("%s, and repeat the call. To give these changes up, CALL kafka.drop_pipeline(%s, force => true).",
+						 drain->remedy != NULL ? drain->remedy : "Get the pipeline running", quote_literal_cstr(name))));
 }
 
 void
@@ -290,7 +401,7 @@ tk_drain_pipeline(const TkDefinition *d)
 {
 	Drain		drain = find_unsent(d, 0);
 
-	refuse_drop(d, drain.obstacle);
+	refuse_drop(&drain, NULL);
 	if (drain.arrival.is_lost || has_lost_slot(d))
 		ereport(WARNING,
 				(errmsg("Kafka may lack changes of pipeline \"%s\", because %s is lost", d->name,
@@ -306,7 +417,29 @@ tk_drain_commits(const TkDefinition *d)
 
 	(void) poll_source(&drain); /* it may bar the pipeline */
 	await_commits(&drain);
-	refuse_drop(d, drain.obstacle);
+	refuse_drop(&drain, NULL);
+}
+
+void
+tk_drain_relay(const char *relay)
+{
+	List	   *relayed = NIL;
+	Privileged	saved;
+	ListCell   *lc;
+
+	tk_begin_privileged(&saved);
+	foreach(lc, tk_all_definitions())
+	{
+		if (tk_any_oid(tk_published_oids(lfirst(lc)), tk_is_relay_copy))
+			relayed = lappend(relayed, lfirst(lc));
+	}
+	tk_end_privileged(&saved);
+	foreach(lc, relayed)
+	{
+		Drain		drain = find_unsent(lfirst(lc), 0);
+
+		refuse_drop(&drain, relay);
+	}
 }
 
 /* SQL: kafka.find_unsent(pipeline name, timeout interval) returns text */

@@ -33,12 +33,15 @@ typedef struct TkArrival
 extern TkArrivalState (*tk_relay_arrival_hook) (TkArrival *arrival);
 
 /*
- * Waits for the pipeline's snapshots, and for all that has committed so far, on a relay also at the source.  Raises an
- * error if the pipeline doesn't get there.  Returns at once if it must not send.  Needs SPI.
+ * Waits for the pipeline's snapshots and automatic repairs, and for all that has committed so far, on a relay also at
+ * the source.  Raises an error if the pipeline doesn't get there.  Returns at once if it must not send.  Needs SPI.
  */
 extern void tk_drain_pipeline(const TkDefinition *d);
 
 /* The same for only the transactions that have committed on this server. */
 extern void tk_drain_commits(const TkDefinition *d);
+
+/* The same as the first function for each pipeline that sends a copy of this relay, which is to be dropped. */
+extern void tk_drain_relay(const char *relay);
 
 #endif							/* TK_DRAIN_H */

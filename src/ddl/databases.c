@@ -36,6 +36,7 @@
 #include "launcher/sentries.h"
 #include "own_catalog/journal.h"
 #include "registry/entries.h"
+#include "registry/healing.h"
 #include "slots/wal_reader.h"
 
 /* How long DROP DATABASE lets pipelines start and send, and how long a process has to exit before it gets SIGTERM */
@@ -177,7 +178,7 @@ drain_pipeline(TkEntryCopy *copy, XLogRecPtr end, int64 give_up)
 
 		pg_read_barrier();		/* owes_rows must be at least as new as the position */
 		if (sent >= end && pg_atomic_read_u32(&shared->owes_rows) == 0)
-			return NULL;
+			return tk_expects_repair(shared) ? "An automatic repair was not finished." : NULL;
 		if (over && sent >= end)
 			return "A snapshot was not finished.";
 		if (over)

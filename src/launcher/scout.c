@@ -28,7 +28,9 @@
 #include "registry/healing.h"
 #include "registry/wal_room.h"
 #include "slots/slot.h"
+#include "tables/leaves.h"
 #include "tables/sending.h"
+#include "tables/unfinished_snapshots.h"
 #include "warnings/repair_plan.h"
 #include "warnings/warning_messages.h"
 #include "warnings/warnings.h"
@@ -53,21 +55,40 @@ tk_describe_for_registry(const TkDefinition *d, TkPublication *p)
 	p->state = TK_STATE_STOPPED;
 }
 
-/* Counts the pipeline's rows in the view kafka.warnings. */
-static TkWarningCounts
-count_warnings(const TkDefinition *d)
+/* Sets awaits_snapshot in those of the TkHealingTables whose snapshot is unfinished. */
+static void
+mark_unfinished_tables(const TkDefinition *d, const List *tables)
+{
+	List	   *unfinished = tables != NIL ? tk_list_unfinished_leaves(d) : NIL;
+	const ListCell *lc;
+
+	if (unfinished == NIL)
+		return;
+	foreach(lc, tables)
+	{
+		TkHealingTable *table = lfirst(lc);
+
+		table->awaits_snapshot = tk_oids_in_set(tk_sent_leaves_of(d, table->table), unfinished) != NIL;
+	}
+}
+
+/* Counts the pipeline's rows in the view kafka.warnings, and for each table those that a repair is to settle. */
+static void
+publish_warnings(const TkDefinition *d, TkPipelineEntry *entry)
 {
 	static TkStatement find = {
 		"SELECT \"table\", kind, pg_catalog.min(since) AS since FROM kafka.warning "
-		"WHERE pipeline_id = $1 AND NOT dismissed GROUP BY 1, 2 ORDER BY 1", 1, {INT4OID}, NULL
+		"WHERE pipeline_id = $1 AND NOT dismissed GROUP BY 1, 2 ORDER BY 1, 3", 1, {INT4OID}, NULL
 	};
 	Datum		value = Int32GetDatum(d->pipeline_id);
-	TkWarningCounts counts = {.all = (uint32) tk_execute(&find, &value, NULL, false),.healing_since = DT_NOEND};
+	uint32		count = (uint32) tk_execute(&find, &value, NULL, false);
 	SPITupleTable *rows = SPI_tuptable;
+	List	   *tables = NIL;
+	TkHealingTable *last = NULL;
 	Oid			planned = InvalidOid;
 	uint64		healing = 0;
 
-	for (uint32 i = 0; i < counts.all; i++)
+	for (uint32 i = 0; i < count; i++)
 	{
 		const TkRow *row = tk_make_row(rows->vals[i], rows->tupdesc);
 		Oid			table = DatumGetObjectId(tk_get_value(row, "table"));
@@ -80,10 +101,17 @@ count_warnings(const TkDefinition *d)
 		planned = table;
 		if ((kind & healing) == 0)
 			continue;
-		counts.healing++;
-		counts.healing_since = Min(counts.healing_since, DatumGetTimestampTz(tk_get_value(row, "since")));
+		if (last == NULL || last->table != table)
+		{
+			last = palloc0(sizeof(TkHealingTable));
+			last->table = table;
+			last->progressed_at = DatumGetTimestampTz(tk_get_value(row, "since"));
+			tables = lappend(tables, last);
+		}
+		last->warnings++;
 	}
-	return counts;
+	mark_unfinished_tables(d, tables);
+	tk_publish_warnings(entry, count, tables);
 }
 
 /* A dismissal accepts that some changes are missing, but a table with a hidden key sends none at all. */
@@ -165,7 +193,6 @@ publish_lost_versions(const TkDefinition *d, TkPipelineEntry *entry)
 static void
 publish_definition(const TkDefinition *d)
 {
-	static const TkWarningCounts none = {0};
 	TkPublication p;
 	TkPipelineEntry *entry;
 	TkState		state;
@@ -204,10 +231,11 @@ publish_definition(const TkDefinition *d)
 	entry = tk_registry_publish(&p);
 	if (entry == NULL)
 		tk_report_registry_full(RecoveryInProgress() ? DEBUG1 : LOG, d->name);
-	else
-		tk_publish_warnings(entry, state.exists ? count_warnings(d) : none);
+	else if (!state.exists)
+		tk_publish_warnings(entry, 0, NIL);
 	if (entry == NULL || !state.exists)
 		return;
+	publish_warnings(d, entry);
 	publish_left_out(d, entry);
 	publish_verifications(d, entry);
 	publish_lost_versions(d, entry);

@@ -4,8 +4,8 @@
  *
  * The metric "warnings" raises an alert, so it leaves out a warning whose repair is planned or under way.  A repair can
  * be stuck in many ways: no free worker, a pipeline that fails, DDL that never pauses.  None of them is detected here.
- * Instead the warnings count again when nothing has progressed for some time.  The metric's reader looks at the clock,
- * so that needs no process.
+ * Instead a table's warnings count again when its own repair has not progressed for some time, whatever the repairer
+ * does for other tables.  The metric's reader looks at the clock, so that needs no process.
  */
 #include "postgres.h"
 
@@ -19,39 +19,121 @@
 /* A repair that begins again and again is busy, but doesn't progress. */
 #define MOST_SETBACKS 20
 
-void
-tk_publish_warnings(TkPipelineEntry *entry, TkWarningCounts counts)
+/* Returns the table's own place, or else the one that all other tables share. */
+static TkHealingTable *
+find_table(TkHealing *healing, Oid table)
 {
-	pg_atomic_write_u64(&entry->healing_since, (uint64) counts.healing_since);
-	pg_atomic_write_u32(&entry->healing_warnings, counts.healing);
-	pg_atomic_write_u32(&entry->warnings, counts.all);
-	if (counts.healing == 0)
-		pg_atomic_write_u32(&entry->repair_setbacks, 0);
+	for (int i = 0; i < healing->ntables; i++)
+	{
+		if (healing->tables[i].table == table)
+			return &healing->tables[i];
+	}
+	return &healing->others;
+}
+
+/* Sorts TkHealingTables, so that the longest-waiting one comes first. */
+static int
+compare_waits(const ListCell *a, const ListCell *b)
+{
+	return timestamp_cmp_internal(((const TkHealingTable *) lfirst(a))->progressed_at,
+								  ((const TkHealingTable *) lfirst(b))->progressed_at);
+}
+
+/* Passes what the repairer has noted of a table on to the scout's new description of it. */
+static void
+inherit_progress(TkHealingTable *table, const TkHealingTable *known)
+{
+	if (known->table != table->table)
+		return;
+	table->progressed_at = Max(table->progressed_at, known->progressed_at);
+	table->setbacks = table->warnings > 0 ? known->setbacks : 0;
 }
 
 void
-tk_note_repair_progress(TkPipelineEntry *entry)
+tk_publish_warnings(TkPipelineEntry *entry, uint32 warnings, List *tables)
 {
-	if (pg_atomic_read_u32(&entry->repair_setbacks) < MOST_SETBACKS)
-		pg_atomic_write_u64(&entry->repair_progressed_at, (uint64) GetCurrentTimestamp());
+	TkHealing	healing = {.warnings = warnings};
+	const ListCell *lc;
+
+	list_sort(tables, compare_waits);
+	foreach(lc, tables)
+	{
+		const TkHealingTable *table = lfirst(lc);
+
+		if (healing.ntables < TK_HEALING_TABLES)
+		{
+			healing.tables[healing.ntables++] = *table;
+			continue;
+		}
+		if (healing.others.warnings == 0)
+			healing.others.progressed_at = table->progressed_at;
+		healing.others.warnings += table->warnings;
+		healing.others.awaits_snapshot |= table->awaits_snapshot;
+	}
+	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
+	for (int i = 0; i < healing.ntables; i++)
+		inherit_progress(&healing.tables[i], find_table(&entry->healing, healing.tables[i].table));
+	inherit_progress(&healing.others, &entry->healing.others);
+	entry->healing = healing;
+	LWLockRelease(tk_shared->lock);
 }
 
 void
-tk_count_repair_setback(TkPipelineEntry *entry)
+tk_note_repair_event(TkPipelineEntry *entry, Oid table, TkRepairEvent event)
 {
-	(void) pg_atomic_fetch_add_u32(&entry->repair_setbacks, 1);
+	TimestampTz now = GetCurrentTimestamp();
+	TkHealingTable *found;
+
+	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
+	found = find_table(&entry->healing, table);
+	if (event != TK_REPAIR_PROGRESS)
+		found->setbacks = event == TK_REPAIR_SUCCESS ? 0 : found->setbacks + 1;
+	if (event != TK_REPAIR_SETBACK && found->setbacks < MOST_SETBACKS)
+		found->progressed_at = now;
+	LWLockRelease(tk_shared->lock);
 }
 
-/* A repair waits for the snapshot of its table, which may settle the warning itself. */
+TimestampTz
+tk_find_repair_progress(TkPipelineEntry *entry, const List *tables)
+{
+	TimestampTz latest = 0;
+	const ListCell *lc;
+
+	LWLockAcquire(tk_shared->lock, LW_SHARED);
+	foreach(lc, tables)
+		latest = Max(latest, find_table(&entry->healing, lfirst_oid(lc))->progressed_at);
+	LWLockRelease(tk_shared->lock);
+	return latest;
+}
+
+/* This is a single word, so it needs no lock. */
+bool
+tk_expects_repair(const TkPipelineEntry *entry)
+{
+	return entry->healing.ntables > 0;
+}
+
+/*
+ * Returns the number of the table's warnings that raise no alert.  A repair waits for the snapshot of its table, which
+ * may settle the warning itself.
+ */
+static uint32
+count_healing(const TkHealingTable *table, bool has_snapshot_under_way)
+{
+	bool		is_stuck = !(table->awaits_snapshot && has_snapshot_under_way) &&
+	TimestampDifferenceExceeds(table->progressed_at, GetCurrentTimestamp(), STUCK_MS);
+
+	return is_stuck ? 0 : table->warnings;
+}
+
 uint32
 tk_count_open_warnings(TkPipelineEntry *entry)
 {
-	uint32		all = pg_atomic_read_u32(&entry->warnings);
-	uint32		healing = pg_atomic_read_u32(&entry->healing_warnings);
-	TimestampTz since = (TimestampTz) pg_atomic_read_u64(&entry->healing_since);
-	TimestampTz progressed_at = (TimestampTz) pg_atomic_read_u64(&entry->repair_progressed_at);
-	bool		is_stuck = pg_atomic_read_u32(&entry->copied_table) == InvalidOid &&
-	TimestampDifferenceExceeds(Max(since, progressed_at), GetCurrentTimestamp(), STUCK_MS);
+	const TkHealing *healing = &entry->healing;
+	bool		has_snapshot_under_way = OidIsValid(pg_atomic_read_u32(&entry->copied_table));
+	uint32		open = healing->warnings - count_healing(&healing->others, has_snapshot_under_way);
 
-	return is_stuck ? all : all - Min(all, healing);
+	for (int i = 0; i < healing->ntables; i++)
+		open -= count_healing(&healing->tables[i], has_snapshot_under_way);
+	return open;
 }

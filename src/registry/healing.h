@@ -7,24 +7,30 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 #include "registry/registry.h"
 
-/* A pipeline's rows in the view kafka.warnings */
-typedef struct TkWarningCounts
+typedef enum TkRepairEvent
 {
-	uint32		all;
-	uint32		healing;		/* a repair is expected to settle these */
-	TimestampTz healing_since;	/* when the oldest of these has arisen */
-} TkWarningCounts;
+	TK_REPAIR_PROGRESS,			/* the repairer has read or sent something */
+	TK_REPAIR_SUCCESS,
+	TK_REPAIR_SETBACK			/* an attempt has given way, has failed, or has left differences */
+} TkRepairEvent;
 
-/* For a scout */
-extern void tk_publish_warnings(TkPipelineEntry *entry, TkWarningCounts counts);
+/* For a scout.  warnings: the number of all.  tables: of TkHealingTable; the list gets sorted. */
+extern void tk_publish_warnings(TkPipelineEntry *entry, uint32 warnings, List *tables);
 
-/* For the repairer: it has read or sent something; it has had to give up an attempt. */
-extern void tk_note_repair_progress(TkPipelineEntry *entry);
-extern void tk_count_repair_setback(TkPipelineEntry *entry);
+/* For the repairer.  The table is invalid for a topic that a swap has left. */
+extern void tk_note_repair_event(TkPipelineEntry *entry, Oid table, TkRepairEvent event);
 
-/* Returns the metric "warnings". */
+/* Returns when the repair of any of these tables (OIDs) has last progressed. */
+extern TimestampTz tk_find_repair_progress(TkPipelineEntry *entry, const List *tables);
+
+/* Does the latest scout expect a repair of any table? */
+extern bool tk_expects_repair(const TkPipelineEntry *entry);
+
+/* Returns the metric "warnings".  Takes a copy of the entry. */
 extern uint32 tk_count_open_warnings(TkPipelineEntry *entry);
 
 #endif							/* TK_HEALING_H */

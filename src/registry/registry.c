@@ -107,11 +107,6 @@ init_entry(TkPipelineEntry *entry)
 	pg_atomic_init_u32(&entry->signing_key, 0);
 	pg_atomic_init_u32(&entry->settled_key, 0);
 	pg_atomic_init_u32(&entry->table_changes, 0);
-	pg_atomic_init_u32(&entry->warnings, 0);
-	pg_atomic_init_u32(&entry->healing_warnings, 0);
-	pg_atomic_init_u64(&entry->healing_since, 0);
-	pg_atomic_init_u64(&entry->repair_progressed_at, 0);
-	pg_atomic_init_u32(&entry->repair_setbacks, 0);
 	pg_atomic_init_u32(&entry->owes_rows, 0);
 	pg_atomic_init_u32(&entry->withdrawals, 0);
 	pg_atomic_init_u32(&entry->steps, 0);
@@ -449,8 +444,6 @@ take_entry(const TkPublication *p)
 		pg_atomic_write_u64(&entry->confirmed_lsn, 0);
 		pg_atomic_write_u64(&entry->checkpoint_id, 0);
 		pg_atomic_write_u64(&entry->rejected, 0);
-		pg_atomic_write_u32(&entry->warnings, 0);
-		pg_atomic_write_u32(&entry->healing_warnings, 0);
 		pg_atomic_write_u32(&entry->signing_key, 0);
 		pg_atomic_write_u32(&entry->settled_key, 0);
 		tk_stats_clear(i);

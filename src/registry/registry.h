@@ -36,6 +36,27 @@
 #include "registry/stats.h"
 #include "registry/verification.h"
 
+#define TK_HEALING_TABLES 32
+
+/* A table with warnings that a repair is expected to settle */
+typedef struct TkHealingTable
+{
+	Oid			table;
+	uint32		warnings;		/* the number of these */
+	TimestampTz progressed_at;	/* when its repair has last progressed, or else when the oldest warning has arisen */
+	int			setbacks;		/* attempts in a row that have not repaired it */
+	bool		awaits_snapshot;
+} TkHealingTable;
+
+/* What the metric "warnings" is computed from; see healing.c */
+typedef struct TkHealing
+{
+	uint32		warnings;		/* all rows in kafka.warnings, as the latest scout has counted them */
+	int			ntables;
+	TkHealingTable tables[TK_HEALING_TABLES];	/* those with the oldest warnings */
+	TkHealingTable others;		/* the sum of all further tables, and of the topics that swaps have left */
+} TkHealing;
+
 /* The failure that has ended a worker; see worker/failures.c */
 typedef struct TkFailure
 {
@@ -242,13 +263,10 @@ typedef struct TkPipelineEntry
 									 * time */
 	int64		schemas_audited_us; /* when the worker's latest finished audit began */
 	int64		differences;	/* in kafka.verifications, as the latest scout has counted them */
-	pg_atomic_uint32 healing_warnings;	/* those of them that a repair is to settle; see healing.c */
-	pg_atomic_uint64 healing_since; /* when the oldest of these has arisen */
-	pg_atomic_uint64 repair_progressed_at;
-	pg_atomic_uint32 repair_setbacks;
 	TimestampTz verified_at;	/* begin of the oldest verification there; 0 = there is none */
 
 	/* The option auto_repair; see repairer.c */
+	TkHealing	healing;
 	pid_t		repairer;		/* 0 = none */
 	int64		repairer_due_us;
 	int64		repairer_refused_us;	/* of the last start, if it has found no worker slot; else 0 */
@@ -273,7 +291,6 @@ typedef struct TkPipelineEntry
 									 * known yet */
 	pg_atomic_uint32 settled_key;	/* all messages that were signed by an older key are processed */
 	pg_atomic_uint32 table_changes; /* counts the commits that may have changed its tables; see table_changes.h */
-	pg_atomic_uint32 warnings;	/* its rows in kafka.warnings, as the latest scout has counted them */
 	pg_atomic_uint32 owes_rows; /* a snapshot is asked for or under way */
 	pg_atomic_uint32 withdrawals;	/* counts the warnings that have gone without their repair */
 	pg_atomic_uint32 steps;		/* changes as long as its worker gets on, as with each answer of Kafka */

@@ -123,16 +123,19 @@ tk_restart_verified_worker(void)
 void
 tk_publish_progress(void)
 {
+	bool		has_read = false;
+
 	if (tk_verified_entry == NULL)
 		return;
 	LWLockAcquire(tk_shared->lock, LW_EXCLUSIVE);
 	if (tk_verified_entry->verifying.verifier == MyProcPid)
 	{
-		if (tk_progress.automatic && tk_progress.records_read > tk_verified_entry->verifying.records_read)
-			tk_note_repair_progress(tk_verified_entry);
+		has_read = tk_progress.records_read > tk_verified_entry->verifying.records_read;
 		tk_verified_entry->verifying = tk_progress;
 	}
 	LWLockRelease(tk_shared->lock);
+	if (has_read && tk_progress.automatic)
+		tk_note_repair_event(tk_verified_entry, tk_progress.table, TK_REPAIR_PROGRESS);
 }
 
 void

@@ -15,6 +15,7 @@
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 
+#include "api/drain.h"
 #include "base/pg_compat.h"
 #include "base/process.h"
 #include "launcher/outdated.h"
@@ -656,6 +657,8 @@ tk_drop_relay(PG_FUNCTION_ARGS)
 {
 	const char *name = begin_call(fcinfo, "drop_relay()", false);
 
+	/* The supervisor must still work, because a repair may need the source's rows. */
+	tk_drain_relay(tk_require_relay(name)->name);
 	take_over_from_supervisor();
 	tk_remove_relay(tk_require_relay(name));
 	tk_unlock_relay(TK_RELAY_WORK);

@@ -72,20 +72,26 @@ measure_leaf(Oid leaf)
 	return bytes;
 }
 
+int64
+tk_estimate_table_bytes(const TkDefinition *d, Oid table)
+{
+	int64		bytes = 0;
+	ListCell   *lc;
+
+	foreach(lc, tk_sent_leaves_of(d, table))
+		bytes += measure_leaf(lfirst_oid(lc));
+	return bytes;
+}
+
 static void
 add_plan(Repairs *repairs, const TkDefinition *d, const TkRepairPlan *plan)
 {
-	ListCell   *lc;
-
 	repairs->tables = lappend_oid(repairs->tables, plan->relid);
 	repairs->deletes |= plan->deletes;
 	repairs->settles |= plan->settled_kinds != 0;
 	repairs->kinds |= plan->kinds;
-	foreach(lc, tk_sent_leaves_of(d, plan->relid))
-	{
-		repairs->bytes += measure_leaf(lfirst_oid(lc));
-		repairs->lacks_size |= tk_is_supplied(lfirst_oid(lc));
-	}
+	repairs->bytes += tk_estimate_table_bytes(d, plan->relid);
+	repairs->lacks_size |= tk_any_oid(tk_sent_leaves_of(d, plan->relid), tk_is_supplied);
 }
 
 static const char *

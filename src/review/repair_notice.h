@@ -21,4 +21,7 @@ extern void tk_announce_first_repairs(int32 pipeline_id);
 /* Writes the same to the log, for a repair that begins. */
 extern void tk_log_repair(const TkDefinition *d, const TkRepairPlan *plan);
 
+/* Returns the size of a table without waiting for its lock.  It is too low if a relay doesn't store the table. */
+extern int64 tk_estimate_table_bytes(const TkDefinition *d, Oid table);
+
 #endif							/* TK_REPAIR_NOTICE_H */

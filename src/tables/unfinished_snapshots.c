@@ -122,3 +122,11 @@ tk_find_unfinished(const TkDefinition *d, const TkPipelineOptions *options)
 	PopActiveSnapshot();
 	return found;
 }
+
+List *
+tk_list_unfinished_leaves(const TkDefinition *d)
+{
+	TkUnfinished found = tk_find_unfinished(d, tk_options_of(d));
+
+	return tk_make_oid_set(list_concat(found.begun, found.expected));
+}

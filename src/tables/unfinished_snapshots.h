@@ -29,4 +29,7 @@ typedef struct TkUnfinished
 /* Reads what is committed now, at any isolation level.  It needs SPI, and the right to read the extension's tables. */
 extern TkUnfinished tk_find_unfinished(const TkDefinition *d, const TkPipelineOptions *options);
 
+/* Returns "begun" and "expected" of that as one set. */
+extern List *tk_list_unfinished_leaves(const TkDefinition *d);
+
 #endif							/* TK_UNFINISHED_SNAPSHOTS_H */

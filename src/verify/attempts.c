@@ -21,6 +21,7 @@
 #include "registry/verify_progress.h"
 #include "review/repair_notice.h"
 #include "verify/attempts.h"
+#include "verify/overdue.h"
 #include "warnings/warnings.h"
 
 /* The delay after the first failure.  Each further failure makes it four times as long. */
@@ -34,6 +35,7 @@ typedef struct Attempt
 {
 	TkRepairPlan plan;			/* its list of warnings was freed with the transaction that planned it */
 	TimestampTz newest_warning; /* of those that the attempt covers */
+	bool		is_overdue;
 } Attempt;
 
 /* The attempts under way.  A free place has an invalid relid. */
@@ -104,13 +106,14 @@ end_attempt(Attempt *attempt, int failures, TimestampTz retry_at, const char *ou
 			warnings = foreach_delete_current(warnings, lc);
 	}
 	(void) mark_warnings(attempt, warnings, failures, retry_at, outcome);
+	tk_note_repair_event(tk_verified_entry, attempt->plan.relid,
+						 failures == 0 && retry_at == DT_NOEND ? TK_REPAIR_SUCCESS : TK_REPAIR_SETBACK);
 	attempt->plan.relid = InvalidOid;
 }
 
 static void
 postpone_attempt(Attempt *attempt)
 {
-	tk_count_repair_setback(tk_verified_entry);
 	end_attempt(attempt, attempt->plan.failures, find_retry_time(1), "the repair has given way to other work");
 }
 
@@ -119,13 +122,14 @@ postpone_attempt(Attempt *attempt)
  * nor settled, so the table would be read again and again.
  */
 bool
-tk_begin_attempt(const TkRepairPlan *plan)
+tk_begin_attempt(const TkRepairPlan *plan, bool is_overdue)
 {
 	Attempt    *attempt = find_attempt(InvalidOid);
 	int			failures = plan->failures + 1;
 	ListCell   *lc;
 
 	attempt->plan = *plan;
+	attempt->is_overdue = is_overdue;
 	attempt->newest_warning = DT_NOBEGIN;
 	foreach(lc, plan->warnings)
 		attempt->newest_warning = Max(attempt->newest_warning, get_latest(lfirst(lc)));
@@ -142,15 +146,34 @@ tk_begin_attempt(const TkRepairPlan *plan)
 	return false;
 }
 
+/* Compares all that the signatures of these plans have, apart from the table's catalog rows. */
+static bool
+have_same_actions(const TkRepairPlan *a, const TkRepairPlan *b)
+{
+	return a->compares == b->compares && a->deletes == b->deletes && a->sparing == b->sparing &&
+		a->limit == b->limit && a->signature_of_options == b->signature_of_options;
+}
+
 void
 tk_check_attempt(Oid relid)
 {
 	const Attempt *attempt = find_attempt(relid);
+	TkRepairPlan plan = plan_again(attempt);
 
-	if (plan_again(attempt).signature != attempt->plan.signature)
+	if (attempt->is_overdue ? !have_same_actions(&plan, &attempt->plan) : plan.signature != attempt->plan.signature)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("table %s was changed while it was repaired", tk_qualified_name(relid))));
+}
+
+void
+tk_check_attempt_size(const TkComparison *c, int64 blocks, int64 rows)
+{
+	if (c->request->automatic && !tk_is_silent(c->request) && find_attempt(c->relid)->is_overdue &&
+		!tk_may_be_overdue(blocks * BLCKSZ, rows))
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("table %s is too large to be repaired amid its DDL", tk_qualified_name(c->relid))));
 }
 
 bool

@@ -10,11 +10,20 @@
 #include "verify/comparison.h"
 #include "warnings/repair_plan.h"
 
-/* Returns whether the table is to be repaired now.  The caller must commit before it begins the repair. */
-extern bool tk_begin_attempt(const TkRepairPlan *plan);
+/*
+ * Returns whether the table is to be repaired now.  The caller must commit before it begins the repair.  is_overdue: see
+ * overdue.c.
+ */
+extern bool tk_begin_attempt(const TkRepairPlan *plan, bool is_overdue);
 
-/* Raises a serialization failure if the table or its options have changed since the attempt was planned. */
+/*
+ * Raises a serialization failure if the table or its options have changed since the attempt was planned.  For an
+ * overdue attempt a change of the table counts only if it changes what the repair may do.
+ */
 extern void tk_check_attempt(Oid relid);
+
+/* Raises that error too if the comparison is an overdue attempt, and its table proves to be large.  Needs no SPI. */
+extern void tk_check_attempt_size(const TkComparison *c, int64 blocks, int64 rows);
 
 /* May the attempt send all rows without comparing them?  Only an attempt's first call can say yes.  Needs no SPI. */
 extern bool tk_may_attempt_resend(Oid relid);

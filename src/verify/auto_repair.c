@@ -4,7 +4,8 @@
  *
  * A repair in the middle of a migration would be wasted.  So the process plans each table that has a warning, waits for
  * QUIET_MS, and plans the table again.  If both plans have the same signature, the table has had no DDL in between, and
- * is repaired as by kafka.repair_expired().  The other tables are left to the next process.
+ * is repaired as by kafka.repair_expired().  The other tables are left to the next process, unless their repair is
+ * overdue (overdue.c).
  *
  * First attempts are made in groups (group.c).  An error in a group counts against no table.  It postpones all members,
  * and each is then tried alone, so a table that keeps failing or giving way delays the others only once.
@@ -22,11 +23,13 @@
 #include "registry/read_rate.h"
 #include "registry/repairer.h"
 #include "registry/verify_progress.h"
+#include "review/owed_repairs.h"
 #include "tables/leaves.h"
 #include "tables/unfinished_snapshots.h"
 #include "verify/attempts.h"
 #include "verify/auto_repair.h"
 #include "verify/give_way.h"
+#include "verify/overdue.h"
 #include "verify/scratch_topics.h"
 #include "verify/silent.h"
 #include "verify/tables.h"
@@ -92,14 +95,12 @@ static List *
 drop_unfinished_tables(int32 pipeline_id, List *plans, int64 *next_us)
 {
 	const TkDefinition *d = plans != NIL ? tk_definition_by_id(pipeline_id) : NULL;
-	TkUnfinished found;
 	List	   *unfinished;
 	ListCell   *lc;
 
 	if (d == NULL)
 		return NIL;
-	found = tk_find_unfinished(d, tk_options_of(d));
-	unfinished = tk_make_oid_set(list_concat(found.begun, found.expected));
+	unfinished = tk_list_unfinished_leaves(d);
 	foreach(lc, plans)
 	{
 		if (tk_oids_in_set(tk_sent_leaves_of(d, ((const TkRepairPlan *) lfirst(lc))->relid), unfinished) == NIL)
@@ -110,7 +111,7 @@ drop_unfinished_tables(int32 pipeline_id, List *plans, int64 *next_us)
 	return plans;
 }
 
-/* These come last, so that one which keeps failing delays no table. */
+/* Adds a plan for each topic that a swap has left. */
 static List *
 add_scratch_topics(int32 pipeline_id, List *plans)
 {
@@ -149,16 +150,17 @@ tk_await_due_repairs(int32 pipeline_id)
 	return tk_may_repairer_stay() ? plans : NIL;
 }
 
-/* Returns false if the table's plan differs from the earlier one, or no attempt begins. */
+/* Returns false if no attempt begins.  Sets *is_changed if the table's plan differs from the earlier one. */
 static bool
-begin_repair(int32 pipeline_id, const TkRepairPlan *earlier)
+begin_repair(int32 pipeline_id, const TkRepairPlan *earlier, bool *is_changed)
 {
 	TkRepairPlan plan;
 
 	if (earlier->is_silent)
 		return tk_begin_silent_comparison(earlier->relid);
 	plan = tk_plan_repair(pipeline_id, earlier->relid);
-	return plan.due_at != DT_NOEND && plan.signature == earlier->signature && tk_begin_attempt(&plan);
+	*is_changed = plan.signature != earlier->signature;
+	return plan.due_at != DT_NOEND && !*is_changed && tk_begin_attempt(&plan, false);
 }
 
 /* The members of a group share one request. */
@@ -169,9 +171,12 @@ may_share_group(const TkRepairPlan *a, const TkRepairPlan *b)
 					  a->deletes == b->deletes);
 }
 
-/* Begins the attempts of the plans from *next on that may form a group, and moves *next on.  Returns their tables. */
+/*
+ * Begins the attempts of the plans from *next on that may form a group, and moves *next on.  Returns their tables.  The
+ * plans of tables that have had DDL meanwhile are added to *late.
+ */
 static List *
-begin_repairs(TkVerifyRequest *request, const List *plans, int *next)
+begin_repairs(TkVerifyRequest *request, const List *plans, int *next, List **late)
 {
 	const TkRepairPlan *first = list_nth(plans, *next);
 	int			end = Min(*next + TK_GROUP_MAX, list_length(plans));
@@ -182,15 +187,18 @@ begin_repairs(TkVerifyRequest *request, const List *plans, int *next)
 	request->delete_stale = first->deletes;
 	for (; *next < end && may_share_group(first, list_nth(plans, *next)); (*next)++)
 	{
-		const TkRepairPlan *plan = list_nth(plans, *next);
+		TkRepairPlan *plan = list_nth(plans, *next);
+		bool		is_changed = false;
 		bool		begun;
 
 		tk_transaction_begin();
-		begun = begin_repair(request->pipeline_id, plan);
+		begun = begin_repair(request->pipeline_id, plan, &is_changed);
 		tk_transaction_commit();
 		MemoryContextSwitchTo(tk_pipeline->context);
 		if (begun)
 			relids = lappend_oid(relids, plan->relid);
+		else if (is_changed)
+			*late = lappend(*late, plan);
 	}
 	if (list_length(relids) == 1)
 		request->table = linitial_oid(relids);
@@ -216,34 +224,73 @@ empty_topic(TkVerifyRequest *request, const char *topic)
 	(void) tk_end_giving_way();
 }
 
-/* An attempt is also left without a result if its table has left the pipeline. */
+/*
+ * Makes the attempts that have begun for these tables.  Returns false if the pipeline's definition has changed.  An
+ * attempt is also left without a result if its table has left the pipeline.
+ */
+static bool
+repair_tables(TkVerifyRequest *request, const List *relids)
+{
+	bool		goes_on;
+
+	if (relids == NIL)
+		return true;
+	tk_progress.repair = request->repair;
+	tk_publish_progress();
+	tk_begin_giving_way();
+	is_in_group = list_length(relids) > 1;
+	goes_on = is_in_group ? tk_verify_group(request, relids) : tk_verify_tables(request);
+	is_in_group = false;
+	(void) tk_end_giving_way();
+	postpone_repairs();
+	return goes_on;
+}
+
+/* Begins an attempt for a table that has had DDL lately, if its repair is overdue.  Returns that table, or NIL. */
+static List *
+begin_overdue_repair(TkVerifyRequest *request, Oid relid)
+{
+	TkRepairPlan plan;
+	bool		begun;
+
+	tk_transaction_begin();
+	plan = tk_plan_repair(request->pipeline_id, relid);
+	begun = tk_is_overdue(&plan) && tk_begin_attempt(&plan, true);
+	tk_transaction_commit();
+	MemoryContextSwitchTo(tk_pipeline->context);
+	request->table = relid;
+	request->done_until = InvalidOid;
+	request->repair = true;
+	request->delete_stale = plan.deletes;
+	return begun ? list_make1_oid(relid) : NIL;
+}
+
+/*
+ * Any error ends the process, and neither an overdue table nor a scratch topic gets a back-off that lets others pass.
+ * So these are "late": they come after all other tables, and each process begins with another one of them.
+ */
 void
 tk_make_due_repairs(TkVerifyRequest *request, const List *plans)
 {
+	List	   *late = NIL;
 	bool		goes_on = true;
 
 	tk_read_for_repair(true);
 	for (int next = 0; goes_on && next < list_length(plans);)
 	{
-		const char *topic = ((const TkRepairPlan *) list_nth(plans, next))->scratch_topic;
-		List	   *relids;
+		if (((const TkRepairPlan *) list_nth(plans, next))->scratch_topic != NULL)
+			late = lappend(late, list_nth(plans, next++));
+		else
+			goes_on = repair_tables(request, begin_repairs(request, plans, &next, &late));
+	}
+	for (int i = 0, first = (int) (MyStartTimestamp % PG_INT16_MAX); goes_on && i < list_length(late); i++)
+	{
+		const TkRepairPlan *plan = list_nth(late, (first + i) % list_length(late));
 
-		if (topic != NULL)
-		{
-			empty_topic(request, topic);
-			next++;
-			continue;
-		}
-		if ((relids = begin_repairs(request, plans, &next)) == NIL)
-			continue;
-		tk_progress.repair = request->repair;
-		tk_publish_progress();
-		tk_begin_giving_way();
-		is_in_group = list_length(relids) > 1;
-		goes_on = is_in_group ? tk_verify_group(request, relids) : tk_verify_tables(request);
-		is_in_group = false;
-		(void) tk_end_giving_way();
-		postpone_repairs();
+		if (plan->scratch_topic != NULL)
+			empty_topic(request, plan->scratch_topic);
+		else
+			goes_on = repair_tables(request, begin_overdue_repair(request, plan->relid));
 	}
 }
 

@@ -189,6 +189,7 @@ typedef struct TkComparison
 	int64		placeholders;	/* rows that match only with the values of their earlier records */
 	int64		misplaced;		/* rows that match, but have a record that their DELETE would miss */
 	TkFindings	found;
+	struct TkWriters *carriers; /* the producers whose records may change carried rows; NULL: no rows are carried */
 
 	/* For protected_keys.c */
 	bool		keeps_all_keys; /* the pipeline has committed no record in the topic */

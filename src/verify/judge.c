@@ -40,6 +40,7 @@
 #include "verify/rebuilding.h"
 #include "verify/rows.h"
 #include "verify/topic.h"
+#include "verify/writers.h"
 #include "warnings/warnings.h"
 
 /* Only a foreign producer can make more forms of one key.  A later comparison finds the rest once these are deleted. */
@@ -74,6 +75,7 @@ typedef struct Key
 	bool		was_written;	/* the key has got a record since the previous round began */
 	bool		has_window;		/* ... and since this round began */
 	bool		is_renewed;		/* the last of these is the table's own, and has all values of a row */
+	bool		has_other_version;	/* one of these differs from the row, or from its absence */
 	bool		has_twins;		/* several rows were read */
 	int			absences;
 	bool		was_voided;		/* a record of its row is older than the delete of a former key */
@@ -304,6 +306,9 @@ apply_record(TkComparison *c, Key *key, TkItem *record)
 	if (in_window && tk_carries_rows(c->request))
 		carry_change(c, key, record);
 	key->last.is_filled = fill_in_unknown(c, key, record, &key->last);
+	if (in_window)
+		key->has_other_version |= key->row.is_set ? improve_match(MATCH_NONE, record, &key->row) != MATCH_ALL :
+			record->kind != TK_ITEM_DELETE;
 	if (in_window && (c->rows_move || c->is_carried))
 		key->is_renewed = has_all_values(record);
 	key->last_match = improve_match(in_window ? key->last_match : MATCH_NONE, record, &key->row);
@@ -501,6 +506,13 @@ may_have_changed_blocks(const TkComparison *c, const Key *key)
 	return c->is_by_blocks && !c->is_by_keys && key->is_suspect && key->absences == 0 && !key->was_written;
 }
 
+/* May the carried row be wrong, because it has followed a record that another program has written? */
+static bool
+may_be_miscarried(const TkComparison *c, const Key *key)
+{
+	return key->has_other_version && tk_carries_rows(c->request) && !tk_is_own_window(c);
+}
+
 static void
 judge_key(Judging *judging)
 {
@@ -510,6 +522,7 @@ judge_key(Judging *judging)
 	const TkItem *record;
 	TkFinding	finding;
 	uint8		flags = 0;
+	bool		may_match;
 
 	end_partition(c, key);
 	check_for_sharing(c, key);
@@ -525,12 +538,14 @@ judge_key(Judging *judging)
 	}
 	record = row == NULL ? find_stale_form(key) :
 		key->newest.is_set && key->newest.item->kind != TK_ITEM_DELETE ? key->newest.item : NULL;
-	if (row == NULL && record != NULL && key->is_renewed && key->newest.item->kind == TK_ITEM_RECORD)
+	may_match = !c->is_carried || !may_be_miscarried(c, key);
+	if (may_match && row == NULL && record != NULL && key->is_renewed && key->newest.item->kind == TK_ITEM_RECORD)
 	{
 		c->matching++;
 		return;
 	}
-	if (row != NULL ? key->newest_match == MATCH_ALL : record == NULL && !may_have_changed_blocks(c, key))
+	if (may_match &&
+		(row != NULL ? key->newest_match == MATCH_ALL : record == NULL && !may_have_changed_blocks(c, key)))
 	{
 		c->matching += row != NULL;
 		c->placeholders += row != NULL && key->newest.is_filled;
@@ -549,6 +564,7 @@ judge_key(Judging *judging)
 		return;
 	}
 
+	c->needs_read = c->needs_read || may_be_miscarried(c, key);
 	plan_next_read(c, key, row);
 	finding = classify_key(c, key, record);
 	tk_note_finding(c, finding, row, record);
@@ -586,6 +602,7 @@ begin_key(const TkComparison *c, Key *key, const TkItem *first)
 	key->suspect_flags = is_passed_on ? first->flags : 0;
 	key->row.is_set = key->carried.is_set = key->last.is_set = key->newest.is_set = false;
 	key->was_written = key->was_voided = key->has_window = key->is_renewed = key->has_twins = false;
+	key->has_other_version = false;
 	key->absences = is_passed_on ? first->absences : key->is_suspect;
 	key->last_match = key->newest_match = MATCH_NONE;
 	key->nforms = 0;

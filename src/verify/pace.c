@@ -46,7 +46,7 @@ tk_check_for_dismissal(const TkComparison *c)
 	if (!c->request->automatic || tk_is_silent(c->request) || tk_now_us() < next_us)
 		return;
 	next_us = tk_deadline_in(LOOK_MS);
-	tk_note_repair_progress(tk_verified_entry);
+	tk_note_repair_event(tk_verified_entry, relid, TK_REPAIR_PROGRESS);
 	(void) tk_run_subtransaction(check_warnings, &relid);
 	InvalidateCatalogSnapshot();
 }

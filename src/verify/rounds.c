@@ -23,6 +23,8 @@
  * it applies to the row's digests the changes between A and B, which the pipeline has just made from the table.  That
  * gives the row as it was at B, so the next round takes B for its A, and needs no read.  It reads all the same:
  *
+ * - if a suspect has got another version, and the topic has records between A and B that aren't provably the
+ *   pipeline's (writers.c).  Another program's tombstone, for example, doesn't mean that the row has gone;
  * - to confirm a stale key, because its delete can't be undone;
  * - if the table has other partitions or files, or was truncated, because then rows come and go without their records;
  * - if an attempt of the repair has left rows, whose versions may have been replaced (repair.c).

@@ -26,7 +26,7 @@
 #include "api/operations.h"
 #include "protocol/pipeline.h"
 #include "registry/verify_progress.h"
-#include "review/restorable.h"
+#include "review/owed_repairs.h"
 #include "verify/protected_keys.h"
 #include "verify/rounds.h"
 #include "verify/scratch_topics.h"
@@ -42,18 +42,6 @@ typedef struct Batch
 	int			n;
 	TkMendKey	keys[TK_MEND_SMALL_KEYS_BATCH];
 } Batch;
-
-List *
-tk_list_topics_to_empty(int32 pipeline_id)
-{
-	const TkDefinition *d = OidIsValid(tk_lock_catalog()) ? tk_definition_by_id(pipeline_id) : NULL;
-	List	   *topics = d != NULL && d->enabled ? tk_list_scratch_topics(d) : NIL;
-	ListCell   *lc;
-
-	foreach(lc, topics != NIL ? tk_list_used_topics() : NIL)
-		topics = list_delete(topics, makeString(((TkTopicName *) lfirst(lc))->topic));
-	return topics;
-}
 
 /*
  * Notes the topic's rows in the catalog, or with "is_read" asks whether it is still to be emptied.  The subtransaction

@@ -15,6 +15,7 @@
 #include "pipelines/source_scan.h"
 #include "registry/read_rate.h"
 #include "registry/verify_progress.h"
+#include "verify/attempts.h"
 #include "verify/edited.h"
 #include "verify/group.h"
 #include "verify/pace.h"
@@ -200,6 +201,7 @@ read_all_ranges(TkComparison *c)
 		rows += scan->rows;
 	}
 	tk_check_group_size(c, 0, rows, 0);
+	tk_check_attempt_size(c, 0, rows);
 	if (c->round == 1 && !c->outdated)
 		check_estimate(c, rows);
 	foreach(lc, c->scans)
@@ -210,6 +212,7 @@ read_all_ranges(TkComparison *c)
 		{
 			tk_publish_progress();
 			tk_check_for_dismissal(c);
+			tk_check_attempt_size(c, (tk_get_read_bytes() - bytes) / BLCKSZ, tk_progress.rows_read);
 		}
 	}
 	c->rows_of_pass = tk_progress.rows_read;

@@ -51,6 +51,7 @@
 #include "verify/table.h"
 #include "verify/tenants.h"
 #include "verify/unsent.h"
+#include "verify/writers.h"
 #include "warnings/kept_keys.h"
 #include "warnings/refill.h"
 
@@ -352,6 +353,7 @@ check_automatic_repair(const TkComparison *c)
 		return;
 	SPI_connect();
 	tk_check_attempt(c->relid);
+	tk_check_attempt_size(c, c->blocks, 0);
 	SPI_finish();
 }
 
@@ -434,6 +436,8 @@ visit_stored_members(TkComparison *c, bool reads)
 		tk_load_archiving(c);
 	else if (members != NIL && c->request->automatic && c->request->delete_stale)
 		tk_load_protections(c);
+	if (tk_carries_rows(c->request))
+		tk_load_carriers(c);
 	TK_FAILPOINT(VERIFY_TABLE_LOCKED);
 	foreach(lc, tk_set_supplied_apart(c, stored))
 	{

@@ -46,7 +46,7 @@ typedef struct TkWriters
 {
 	List	   *producers;		/* of int64 * */
 	bool		is_restored;
-	bool		has_others;		/* the topic has a batch of another producer */
+	bool		has_others;		/* the scanned part of the topic has a batch of another producer */
 	int			round;			/* that has scanned last */
 	int			npartitions;
 	OwnOffsets *partitions;
@@ -77,24 +77,37 @@ add_producer(TkWriters *writers, int64 id)
 	MemoryContextSwitchTo(caller);
 }
 
-void
-tk_load_own_producers(TkComparison *c)
+/* Adds what the catalog knows of the pipeline's producers to *writers, which is NULL at first. */
+static void
+load_producers(TkWriters **writers)
 {
 	const TkRow *state = tk_find_row("pipeline_state", TK_CELLS(TK_OF_PIPELINE(tk_pipeline->definition->pipeline_id)));
 	const TkRow *stored = tk_find_written_topic(tk_pipeline->definition, tk_pipeline->progress_topic);
 	Datum	   *ids;
 	int			n;
 
-	if (c->writers == NULL)
-		c->writers = MemoryContextAllocZero(TopTransactionContext, sizeof(TkWriters));
-	c->writers->is_restored = state == NULL || !tk_is_null(state, "restored_at");
+	if (*writers == NULL)
+		*writers = MemoryContextAllocZero(TopTransactionContext, sizeof(TkWriters));
+	(*writers)->is_restored = state == NULL || !tk_is_null(state, "restored_at");
 	if (stored == NULL || tk_is_null(stored, "producers") ||
 		strcmp(tk_get_text(stored, "producers_cluster"), tk_get_text(stored, "cluster")) != 0)
 		return;
 	deconstruct_array(DatumGetArrayTypeP(tk_get_value(stored, "producers")), INT8OID, sizeof(int64), FLOAT8PASSBYVAL,
 					  TYPALIGN_DOUBLE, &ids, NULL, &n);
 	for (int i = 0; i < n; i++)
-		add_producer(c->writers, DatumGetInt64(ids[i]));
+		add_producer(*writers, DatumGetInt64(ids[i]));
+}
+
+void
+tk_load_own_producers(TkComparison *c)
+{
+	load_producers(&c->writers);
+}
+
+void
+tk_load_carriers(TkComparison *c)
+{
+	load_producers(&c->carriers);
 }
 
 /* Returns whether Kafka has answered.  Raises an error unless the cluster doesn't know the request. */
@@ -111,7 +124,7 @@ check_answer(const TkComparison *c, TkKafkaStatus status, const TkKafkaError *er
 }
 
 static void
-add_present_producers(const TkComparison *c, TkRpc *rpc)
+add_present_producers(const TkComparison *c, TkWriters *writers, TkRpc *rpc)
 {
 	for (int i = 0; i < tk_pipeline->pool_size; i++)
 	{
@@ -121,7 +134,7 @@ add_present_producers(const TkComparison *c, TkRpc *rpc)
 
 		tk_transactional_id(id, tk_pipeline->prefix, i);
 		if (check_answer(c, tk_rpc_describe(rpc, id, &patience, &found, &error), &error) && found.found)
-			add_producer(c->writers, found.producer_id);
+			add_producer(writers, found.producer_id);
 	}
 }
 
@@ -146,40 +159,40 @@ note_run(TkWriters *writers, OwnOffsets *own, const TkBatchRun *run)
 	own->ranges[own->n - 1].end = run->end;
 }
 
-/* A stale key has no record from this round's start on, so the scan ends there. */
+/* Notes who has written this range of the partition, but skips the part that an earlier call has scanned. */
 static void
-scan_partition(const TkComparison *c, TkRpc *rpc, int32 partition, int64 log_start)
+scan_partition(const TkComparison *c, TkWriters *writers, TkRpc *rpc, int32 partition, TkOffsetRange range)
 {
 	static TkBatchScan scan;
-	OwnOffsets *own = &c->writers->partitions[partition];
+	OwnOffsets *own = &writers->partitions[partition];
 	TkKafkaError error;
 
 	scan.topic = c->topic;
 	scan.partition = partition;
-	own->is_open &= own->scanned >= log_start;
-	scan.next = own->scanned = Max(own->scanned, log_start);
-	while (own->scanned < tk_offset_in(&c->before, partition) &&
+	own->is_open &= own->scanned >= range.first;
+	scan.next = own->scanned = Max(own->scanned, range.first);
+	while (own->scanned < range.end &&
 		   check_answer(c, tk_rpc_scan_batches(rpc, &scan, &patience, &error), &error) && scan.next > own->scanned)
 	{
 		for (int i = 0; i < scan.nruns; i++)
-			note_run(c->writers, own, &scan.runs[i]);
+			note_run(writers, own, &scan.runs[i]);
 		own->scanned = scan.next;
 	}
 }
 
+/* Scans each partition between these offsets, as far as the cluster allows it. */
 static void
-scan_topic(const TkComparison *c)
+scan_topic(const TkComparison *c, TkWriters *writers, const TkOffsets *from, const TkOffsets *until)
 {
 	static TkRpc *rpc;
 	static TkPartitionEnds ends;
 	const char *topic = c->topic;
 	TkTopicList topics = {&topic, 1};
-	TkWriters  *writers = c->writers;
 	TkKafkaError error;
 
 	if (rpc == NULL && (rpc = tk_rpc_create(tk_pipeline->conf, &error)) == NULL)
 		return;
-	add_present_producers(c, rpc);
+	add_present_producers(c, writers, rpc);
 	if (!check_answer(c, tk_rpc_partition_ranges(rpc, &topics, 0, &patience, &ends, &error), &error))
 		return;
 	if (writers->partitions == NULL)
@@ -189,8 +202,14 @@ scan_topic(const TkComparison *c)
 	}
 	for (int i = 0; i < ends.n; i++)
 	{
-		if (ends.ends[i].partition >= 0 && ends.ends[i].partition < writers->npartitions)
-			scan_partition(c, rpc, ends.ends[i].partition, ends.ends[i].low);
+		int32		partition = ends.ends[i].partition;
+		TkOffsetRange range;
+
+		if (partition < 0 || partition >= writers->npartitions)
+			continue;
+		range.first = Max(ends.ends[i].low, tk_offset_in(from, partition));
+		range.end = tk_offset_in(until, partition);
+		scan_partition(c, writers, rpc, partition, range);
 	}
 }
 
@@ -204,16 +223,19 @@ compare_with_range(const void *offset, const void *range)
 /*
  * Compaction may have removed another producer's record between our reading it and the scan, so that it seems ours.
  * But then its key has a later record, for which repair.c spares it.
+ *
+ * A stale key has no record from this round's start on, so the scan ends there.
  */
 bool
 tk_is_own_record(TkComparison *c, const TkItem *record)
 {
+	static const TkOffsets beginning = {0};
 	TkWriters  *writers = c->writers;
 	int64		offset = tk_item_offset(record);
 	const OwnOffsets *own;
 
 	if (writers->round != c->round)
-		scan_topic(c);
+		scan_topic(c, writers, &beginning, &c->before);
 	writers->round = c->round;
 	if (tk_item_partition(record) >= writers->npartitions || (writers->is_restored && writers->has_others))
 		return false;
@@ -232,4 +254,19 @@ tk_has_interloper(const TkComparison *c, const TkItem *record)
 	own = &c->writers->partitions[tk_item_partition(record)];
 	return own->n > 0 && own->ranges[0].first < offset &&
 		bsearch(&offset, own->ranges, own->n, sizeof(TkOffsetRange), compare_with_range) == NULL;
+}
+
+/* Once another producer has written amid a comparison, the answer stays no, and nothing is scanned any more. */
+bool
+tk_is_own_window(const TkComparison *c)
+{
+	TkWriters  *writers = c->carriers;
+
+	if (writers->round == c->round || writers->has_others)
+		return !writers->has_others;
+	writers->round = c->round;
+	scan_topic(c, writers, &c->before, &c->read);
+	for (int i = 0; i < c->read.partitions; i++)
+		writers->has_others |= i >= writers->npartitions || writers->partitions[i].scanned < c->read.offsets[i];
+	return !writers->has_others;
 }

@@ -16,4 +16,10 @@ extern bool tk_is_own_record(TkComparison *c, const TkItem *record);
 /* After that function: has another producer written the record, although the pipeline was using its partition? */
 extern bool tk_has_interloper(const TkComparison *c, const TkItem *record);
 
+/* Does for the next function what the first one does. */
+extern void tk_load_carriers(TkComparison *c);
+
+/* Has provably only the pipeline written the records from c->before up to c->read?  It reads only that part. */
+extern bool tk_is_own_window(const TkComparison *c);
+
 #endif							/* TK_WRITERS_H */

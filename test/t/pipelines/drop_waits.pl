@@ -2,6 +2,7 @@
 use strict;
 use warnings;
 
+use AutoRepair;
 use Clones qw($REAL_PROBES);
 use ManagedSource;
 use Test::More;
@@ -61,6 +62,63 @@ subtest 'a record of produce() is sent, or its transaction fails' => sub {
 	is_deeply([ map { $_->{payload} } consume('dw_race.events') ], ['ROLLBACK'], 'Kafka has the committed record');
 };
 
+subtest 'the call waits for an automatic repair' => sub {
+	my $call = q(CALL kafka.drop_pipeline('%s'));
+
+	foreach my $case (
+		[ dw_truncated => 'TRUNCATE %s', $call ],
+		[ dw_widened => 'ALTER TABLE %s ADD n int DEFAULT 7', q(CALL kafka.drop_pipeline_if_exists('%s')) ],
+		[ dw_migrated => 'TRUNCATE %s', "BEGIN ISOLATION LEVEL REPEATABLE READ; CREATE TEMP TABLE x (); $call; COMMIT" ])
+	{
+		my ($name, @statements) = @$case;
+
+		table_pipeline($node, $name);
+		query($node, sprintf $_, $name) foreach @statements;
+		is_mirrored($node, "$name.public.$name", "TABLE $name", "$name: the topic equals its table");
+	}
+
+	query($node, 'CREATE SCHEMA s; CREATE TABLE s.t (id int PRIMARY KEY); INSERT INTO s.t VALUES (1), (2)');
+	create_pipeline($node, 'dw_swap', options => { include => 's[.].*' });
+	query($node, 'CREATE TABLE s.fresh (id int PRIMARY KEY); INSERT INTO s.fresh VALUES (2)');
+	settle($node, 'dw_swap');
+	query($node, 'BEGIN; DROP TABLE s.t; ALTER TABLE s.fresh RENAME TO t; COMMIT');
+	query($node, sprintf $call, 'dw_swap');
+	is_mirrored($node, 'dw_swap.s.t',     'TABLE s.t',          'after a swap the topic has the new table');
+	is_mirrored($node, 'dw_swap.s.fresh', 'SELECT WHERE false', 'the topic that the swap has left is empty');
+};
+
+subtest 'the call waits for no repair that will not come, and refuses if one fails' => sub {
+	query($node, <<'SQL');
+CREATE TABLE keyless (n int); ALTER TABLE keyless REPLICA IDENTITY FULL; INSERT INTO keyless VALUES (1);
+CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE parts_1 PARTITION OF parts DEFAULT;
+INSERT INTO parts VALUES (1);
+SQL
+	create_pipeline($node, 'dw_lasting', tables => [qw(keyless parts)]);
+	table_pipeline($node, $_) foreach qw(dw_own dw_owing);
+	create_pipeline($node, 'dw_manual', tables => ['dw_owing'], options => { auto_repair => 'off' });
+
+	set_failpoint($node, 'verify-table-locked:error');
+	query($node, 'ALTER TABLE keyless ADD m int DEFAULT 1; DROP TABLE parts_1; TRUNCATE dw_owing');
+	my $holder = $node->background_psql('postgres');
+	$holder->query_safe('BEGIN; LOCK keyless');    # so that auto_repair can't give this table up
+	is(query($node, "SELECT kafka.find_unsent('$_', '1min')"), '', "$_ owes no repair") foreach qw(dw_lasting dw_manual);
+	$holder->quit;
+	query($node, "CALL kafka.drop_pipeline('$_')") foreach qw(dw_lasting dw_manual);
+	query($node, q(BEGIN; TRUNCATE dw_own; CALL kafka.drop_pipeline('dw_own'); COMMIT));
+
+	# The next attempt is put off, as after many failures.
+	wait_until {
+		query($node, q(UPDATE kafka.warning SET retry_at = now() + '1 day' WHERE auto_repair ~ 'failed' RETURNING 1))
+	}
+	'a failed repair';
+	fails_with($node, q(CALL kafka.drop_pipeline('dw_owing')),
+		qr/DETAIL:  The pipeline has yet to repair the topic of table public.dw_owing: the repair has failed.*force/s,
+		'a repair that fails is still owed');
+	query($node, q(CALL kafka.drop_pipeline('dw_owing', force => true)));
+	is(count_pipelines($node) . list_ids('dw_owing.public.dw_owing'), '01', 'force gives the repair up');
+	set_failpoint($node, '');
+};
+
 subtest 'a standby that is promoted beside production drops its pipeline without sending' => sub {
 	table_pipeline($node, 'dw_cloned');
 	my $clone = new_standby($node, 'clone', 'dw_cloned', $REAL_PROBES);
@@ -112,6 +170,18 @@ subtest 'a relay waits for the changes at its source' => sub {
 	query($relay, q(CALL kafka.drop_pipeline('dw_relay')));
 	is(list_ids('dw_relay.public.orders'), join(' ', 1 .. 4000), 'Kafka has each row');
 	is(count_pipelines($relay), 0, 'the pipeline is gone');
+
+	query($source, 'CREATE TABLE prices (id int PRIMARY KEY); INSERT INTO prices VALUES (1), (2)');
+	catch_up($relay);
+	query($relay, 'CREATE TABLE own (id int PRIMARY KEY)');
+	create_pipeline($relay, "dw_$_", tables => [$_]) foreach qw(own prices);
+	query($relay, "CALL kafka.pause('dw_$_')") foreach qw(own prices);
+	query($source, 'BEGIN; TRUNCATE prices; INSERT INTO prices VALUES (3); COMMIT');
+	fails_with($relay, q(CALL kafka.drop_relay('dw')),
+		qr/cannot drop relay "dw", because Kafka may lack changes of pipeline "dw_prices".*is paused/s,
+		'drop_relay refuses for a paused pipeline that sends a copy');
+	query($relay, q(CALL kafka.resume('dw_prices'); CALL kafka.drop_relay('dw')));
+	is_mirrored($source, 'dw_prices.public.prices', 'TABLE prices', 'drop_relay waits for the changes and the repair');
 };
 
 done_testing();

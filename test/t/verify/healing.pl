@@ -133,10 +133,53 @@ SQL
 	is_mirrored($node, 'heal.public.sparse', 'SELECT id, a FROM sparse', 'the topic has the column');
 };
 
+subtest 'tables whose DDL does not pause' => sub {
+	query($node, <<'SQL');
+ALTER SYSTEM SET transactional_kafka.test_speedup = 5; SELECT pg_reload_conf();
+CREATE TABLE reloaded (id int PRIMARY KEY); CREATE TABLE stop ();
+SELECT kafka.add_table('heal', 'reloaded');
+SQL
+	settle($node, 'heal');
+	my $job = background_sql($node, <<'SQL');
+DO $$ DECLARE n int := 0; BEGIN
+	ALTER TABLE sparse ADD b int DEFAULT 1;
+	WHILE NOT EXISTS (TABLE stop) LOOP
+		n := n + 1;
+		TRUNCATE reloaded; INSERT INTO reloaded VALUES (n); ALTER TABLE sparse SET (fillfactor = 10);
+		COMMIT;
+		PERFORM pg_sleep(0.3);
+	END LOOP;
+END $$
+SQL
+	my $repaired = q(SELECT started_at FROM kafka.verifications WHERE "table" = 'reloaded'::regclass AND deleted > 0);
+
+	wait_until { query($node, $repaired) } 'a repair amid the reloads';
+	is(query($node, q(SELECT kafka.dismiss_warnings('heal', 'sparse'))), 1, 'the large table has not been repaired');
+	is(query($node, q(SELECT kafka.find_unsent('heal', '4min'))), '', 'a drop does not wait for the later reloads');
+	is(value((grep { $_->{key} eq '{"id":1}' } consume('heal.public.reloaded'))[-1]), undef,
+		'the small table has lost its first key while the job runs');
+	query($node, 'INSERT INTO stop DEFAULT VALUES');
+	ok($job->{run}->finish, 'no reload has failed') or diag $job->{errors};
+	warnings_become($node, '', 'the last repair follows the last reload');
+	is_mirrored($node, 'heal.public.reloaded', 'TABLE reloaded', 'the topic has only the last load');
+};
+
+subtest 'the progress of one repair does not silence the alert for another table' => sub {
+	query($node, 'ALTER SYSTEM SET transactional_kafka.test_speedup = 100');
+	set_rate('8kB');
+	query($node, 'ALTER TABLE wide ADD b int DEFAULT 1');
+	becomes($node, q(SELECT count(*) FROM kafka.stat_progress_verify WHERE "table" = 'wide'::regclass), 1, 'one begins');
+	query($node, 'ALTER TABLE small ADD c int DEFAULT 1');
+	becomes($node, q(SELECT min(now() - since) > '6s', count(*), (SELECT warnings FROM kafka.metrics) FROM kafka.warnings),
+		't|2|1', 'only the table that waits raises the alert');
+	query($node, q(SELECT kafka.dismiss_warnings('heal', 'wide')));
+	set_rate('-1');
+	warnings_become($node, '', 'its repair follows');
+};
+
 subtest 'a repair that is stuck' => sub {
 	my $holder = $node->background_psql('postgres');
 
-	query($node, 'ALTER SYSTEM SET transactional_kafka.test_speedup = 100; SELECT pg_reload_conf()');
 	query($node, q(CALL kafka.pause('heal'); ALTER TABLE small ADD b int DEFAULT 1));
 	becomes($node, 'SELECT warnings FROM kafka.metrics', 1, 'a paused pipeline heals nothing');
 	$holder->query_safe('BEGIN; LOCK small');
