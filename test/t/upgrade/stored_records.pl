@@ -492,12 +492,27 @@ $pipelines{'1.8'} = {
 	microseconds => { tables => ['accounts'], options => { time_precision => 'microseconds' } },
 	milliseconds => { tables => ['accounts'], options => { format => 'avro', time_precision => 'milliseconds' } } };
 
-# Returns the options that an earlier release's pipeline has after the update.
+#
+# Version 2.0: its defaults for TOASTed values, generated columns and children, and a table's own topic_partitions.
+# A repair after the last TRUNCATE would race with the reading of the topics.
+#
+$pipelines{'2.0'} = {
+	defaults      => { tables => [qw(orders accounts notes)], options => { auto_repair => 'off' } },
+	avro_defaults => { tables => [qw(orders accounts notes)], options => { auto_repair => 'off', format => 'avro' } },
+	table_partitions => {
+		tables  => [qw(notes parcels)],
+		options => { children => JSON::PP::false, tables => { parcels => { topic_partitions => 11 } } } } };
+
+# Returns the options that a pipeline of this release has after the update. Version 2.0 has changed "toast" for the
+# existing pipelines too.
 sub convert_options
 {
-	my $given = quote(JSON::PP->new->ascii->encode($_[0]));
+	my ($version, $options) = @_;
+	my $is_before_2_0 = $version lt '2.0';
+	my $given = quote(JSON::PP->new->ascii->encode({ $is_before_2_0 ? (toast => 'placeholder') : (), %$options }));
+	my $note = quote($is_before_2_0 ? '{}' : '{"old_defaults": {}}');
 
-	return JSON::PP::decode_json(query($node, "SELECT options FROM kafka.convert_options('heir', $given, '{}')"));
+	return JSON::PP::decode_json(query($node, "SELECT options FROM kafka.convert_options('heir', $given, $note)"));
 }
 
 # A binary that stores its records is compared with those of the releases before it.
@@ -506,6 +521,7 @@ my @names = map { sort keys %{ $pipelines{$_} } } @versions;
 my $has_1_3 = $versions[-1] ge '1.3';
 my $has_1_6 = $versions[-1] ge '1.6';
 my $has_1_7 = $versions[-1] ge '1.7';
+my $has_2_0 = $versions[-1] ge '2.0';
 
 create_tables_of_1_3() if $has_1_3;
 create_tables_of_1_6() if $has_1_6;
@@ -518,7 +534,7 @@ foreach my $version (@versions)
 		my $options = { topic_partitions => 3, %{ $pipeline->{options} } };
 
 		create_pipeline($node, "stored_$name", tables => $pipeline->{tables}, settle => 0,
-			options => $storing ? $options : convert_options({ toast => 'placeholder', %$options }));
+			options => $has_2_0 ? convert_options($version, $options) : $options);
 	}
 }
 settle($node, "stored_$_") foreach @names;
