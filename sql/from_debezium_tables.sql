@@ -154,6 +154,19 @@ FROM unnest(ARRAY['', 'topic.creation.a.include=.*orders,.*people topic.creation
 	'topic.creation.a.include=.*orders', 'topic.creation.a.include=.*shop.* provide.transaction.metadata=true',
 	:'outbox' || 'topic.creation.a.include=.*', :'outbox' || 'topic.creation.a.include=.*events']) properties;
 
+-- The pipeline has the connector's codec. Kafka Connect ignores the other names, and a provider's value isn't known.
+SELECT pg_temp.outcome(properties, 'compression') FROM unnest(ARRAY['', 'producer.override.compression.type=lz4',
+	'producer.compression.type=lz4 compression.type=lz4', 'producer.override.compression.type=${env:CODEC}']) properties;
+BEGIN;
+ALTER SERVER kafka OPTIONS (ADD "compression.type" 'zstd');
+SELECT pg_temp.outcome('', 'compression'), substring(line FROM 'The option compression replaces.*?pipeline')
+FROM pg_temp.translate('') line WHERE line ~ 'compression replaces';
+ROLLBACK;
+SELECT substring(line FROM '"compression": "\w+"') FROM kafka.from_debezium('debezium.sink.type=kafka
+debezium.source.connector.class=Postgres
+debezium.source.topic.prefix=regress_dbz
+debezium.source.producer.override.compression.type=lz4', 'kafka') line WHERE line ~ '"compression"';
+
 -- A pipeline follows each topic's limit of size. The server needs options only if the connector has compressed larger
 -- records to fit, or if the server has a lower limit.
 CREATE FUNCTION pg_temp.server_options(properties text) RETURNS text LANGUAGE sql AS $$

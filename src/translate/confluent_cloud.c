@@ -24,7 +24,8 @@
 	"publication.autocreate.mode snapshot.mode table.include.list table.exclude.list column.exclude.list " \
 	"tombstones.on.delete provide.transaction.metadata decimal.handling.mode binary.handling.mode " \
 	"hstore.handling.mode interval.handling.mode time.precision.mode datatype.propagate.source.type " \
-	"event.processing.failure.handling.mode errors.tolerance include.schema.comments unavailable.value.placeholder "
+	"event.processing.failure.handling.mode errors.tolerance include.schema.comments unavailable.value.placeholder " \
+	"producer.override.compression.type "
 #define OFFERED_BY_V1 OFFERED "database.server.name table.whitelist table.blacklist cleanup.policy"
 #define OFFERED_BY_V2 OFFERED "topic.prefix topic.transaction schema.include.list schema.exclude.list " \
 	"column.include.list column.propagate.source.type message.key.columns message.prefix. skipped.operations " \

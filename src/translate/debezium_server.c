@@ -36,6 +36,7 @@ static const TkSettingRule server_rules[] = {
 	{SOURCE "key.converter " SOURCE "value.converter " SOURCE "header.converter", NULL,
 	"Debezium Server chooses its converters by debezium.format"},
 	{SOURCE "converter.*", "", "use debezium.format"},
+	{SOURCE "producer.override.*", NULL, "only debezium.sink.kafka.producer sets the producer of Debezium Server"},
 	{PRODUCER "key.serializer", SERIALIZERS, "keys would have other bytes"},
 	{PRODUCER "value.serializer", SERIALIZERS, "values would have other bytes"},
 	{"debezium.sink.kafka.wait.message.delivery.timeout.ms debezium.termination.wait "

@@ -119,7 +119,7 @@ static const TkSettingRule producer_rules[] = {
 	{"key.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer", "keys would have other bytes"},
 	{"value.serializer", "org.apache.kafka.common.serialization.ByteArraySerializer", "values would have other bytes"},
 	{"max.request.size", NULL, "a record may be as large as its topic allows"},
-	{"compression.*", NULL, "the server's option compression.type says how batches are compressed"},
+	{"compression.*", NULL, "the option compression says how batches are compressed"},
 	{"bootstrap.* security.* sasl.* ssl.* client.* socket.* metadata.* reconnect.* connections.max.idle.ms "
 	"send.buffer.bytes receive.buffer.bytes request.timeout.ms", NULL, CLIENT},
 	{"auto.create.topics.enable", NULL, "only brokers have this setting"},

@@ -62,7 +62,7 @@ extern void tk_judge_unknown_names(TkConnector *c);
 /* confluent_cloud.c: the limit that Confluent's template gives to the producer and to new topics */
 #define TK_CLOUD_RECORD_BYTES "8388608"
 
-/* record_size.c: adds the statements by which the foreign server takes the connector's largest records */
+/* record_size.c: adds the codec, and the statements by which the foreign server takes the connector's largest records */
 extern void tk_translate_record_size(TkConnector *c, const char *server);
 
 /* script.c: raises an error that names all refused settings, if there are any */

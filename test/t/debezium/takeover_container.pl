@@ -5,6 +5,7 @@ use warnings;
 
 use ConnectWorker;
 use Container;
+use KafkaLog;
 use ManagedSource;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
@@ -68,6 +69,7 @@ spec:
     producer.override.sasl.jaas.config: >-
       org.apache.kafka.common.security.plain.PlainLoginModule required
       username="${env:USER}" password="not_to_be_shown";
+    producer.override.compression.type: gzip
     topic.prefix: kept_strimzi
     slot.name: 'strimzi'
     tombstones.on.delete: no
@@ -86,6 +88,7 @@ debezium.sink.type=kafka
 debezium.sink.kafka.producer.bootstrap.servers=${KAFKA:kafka:9092}
 debezium.sink.kafka.producer.key.serializer=org.apache.kafka.common.serialization.StringSerializer
 debezium.sink.kafka.producer.value.serializer=org.apache.kafka.common.serialization.StringSerializer
+debezium.sink.kafka.producer.compression.type=zstd
 debezium.format.schemas.enable=false
 debezium.source.connector.class=io.debezium.connector.postgresql.PostgresConnector
 debezium.source.offset.storage.file.filename=data/offsets.dat
@@ -173,6 +176,11 @@ foreach my $form (@forms)
 		[ '{"id":1} r:1:aa u:1:st u:1:se u:1:in u:1:zz', '{"id":2} r:2:bb d' ],
 		"$form: the pipeline goes on with the connector's keys, partitions and hidden columns");
 }
+
+query($source, q(INSERT INTO orders (id, name) SELECT generate_series(3, 60), 'new'));
+catch_up($container->{node});
+is(join(' ', map { KafkaLog::list_codecs(broker(), "kept_$_.public.orders") =~ /(\w+)$/ } @forms),
+	'gzip zstd none', 'each pipeline has the codec that its connector names');
 
 $container->write_file("---\nbroken: [", 'kafka.yaml');
 like($container->run_script(['plan']), qr/^[13]: .*the connector of pipeline "strimzi_orders"/s, 'a broken connector is refused');

@@ -1,9 +1,10 @@
 # Before a takeover kafka.check() says whether the pipeline's keys would have the bytes and partitions of those in the
-# topics.
+# topics. The pipeline of from_debezium() also has the connector's codec.
 use strict;
 use warnings;
 
 use JSON::PP ();
+use KafkaLog;
 use SchemaRegistry;
 use Takeover;
 use Test::More;
@@ -134,6 +135,36 @@ query($node, 'CREATE ROLE curious; GRANT USAGE ON FOREIGN SERVER kafka TO curiou
 is(query($node, q{SET ROLE curious; SELECT item, state FROM kafka.check('kafka', 'kc_json', publication => 'own',
 	options => '{"start_slot": "debezium"}') WHERE item ~ '^(slot|keys)'}), 'slot debezium|missing',
 	'a role that may not create the pipeline learns nothing of keys');
+
+subtest "a takeover keeps the connector's codec, and a new pipeline on the same server has lz4" => sub {
+	my $connector = <<'END';
+connector.class=io.debezium.connector.postgresql.PostgresConnector
+plugin.name=pgoutput
+publication.name=packed
+slot.name=packed
+END
+	my $of_server = $connector =~ s/^/debezium.source./mgr . "debezium.sink.type=kafka\ndebezium.source.";
+	my $of_cloud = $connector =~ s/io\S+/PostgresCdcSourceV2/r;
+	my %configs = (
+		kc_unnamed  => "${connector}topic.prefix=NAME",
+		kc_override => "${connector}topic.prefix=NAME\nproducer.override.compression.type=gzip",
+		kc_server   => "${of_server}topic.prefix=NAME\ndebezium.sink.kafka.producer.compression.type=snappy",
+		kc_cloud    => "${of_cloud}topic.prefix=NAME\nproducer.override.compression.type=zstd");
+	my @names = (sort(keys %configs), 'kc_new');
+
+	query($node, 'CREATE TABLE packed (id int PRIMARY KEY, pad text); CREATE PUBLICATION packed FOR TABLE packed');
+	query($node, q(SELECT pg_create_logical_replication_slot('packed', 'pgoutput')));
+	create_topic("$_.public.packed") foreach @names;
+	$node->safe_psql('postgres', query($node, 'SELECT kafka.from_debezium(' . quote($configs{$_} =~ s/NAME/$_/r)
+			  . ", 'kafka')"))
+	  foreach sort keys %configs;
+	create_pipeline($node, 'kc_new', tables => ['packed']);
+	query($node, q(INSERT INTO packed VALUES (1, repeat('x', 1000))));
+	settle($node, $_) foreach @names;
+	is_deeply({ map { $_ => KafkaLog::list_codecs(broker(), "$_.public.packed") } @names },
+		{ kc_unnamed => 'none', kc_override => 'gzip', kc_server => 'snappy', kc_cloud => 'zstd', kc_new => 'lz4' },
+		'the batches in Kafka have these codecs');
+};
 
 $node->stop;
 done_testing();

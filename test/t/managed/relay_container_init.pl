@@ -155,6 +155,7 @@ END
 
 	like($file, qr{url: postgresql://visitor@.*^    connector: \S+/shop.properties\n.*^    # column_rules:}ms,
 		'the file has its database, names it, and only proposes rules') or diag $log;
+	unlike($file, qr/compression/, "the file leaves the codec to the connector's translation");
 	like(validate($file), qr/^0: .*whether a connector fits.*is valid/s, 'validate accepts that file');
 };
 
