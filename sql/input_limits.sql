@@ -56,6 +56,27 @@ SELECT kafka.from_debezium(repeat('[', 1000000), 'kafka');
 \set VERBOSITY default
 SELECT kafka.from_debezium(:'connector' || 'table.include.list=' || pg_temp.nest(26), 'kafka');
 
+-- Odd patterns take linear time.  Eight times the size may take 24 times the CPU time, and quadratic code takes 64.
+CREATE FUNCTION pg_temp.measure(call text, size int) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+	start CONSTANT bigint := split_part(pg_read_file('/proc/self/schedstat'), ' ', 1);
+BEGIN
+	BEGIN
+		EXECUTE 'SELECT count(*) FROM ' || call USING size;
+	EXCEPTION WHEN feature_not_supported THEN
+	END;
+	RETURN split_part(pg_read_file('/proc/self/schedstat'), ' ', 1)::bigint - start;
+END $$;
+SELECT name, EXISTS (SELECT FROM generate_series(1, 3)
+	WHERE pg_temp.measure(call, 8 * size) < 24 * greatest(pg_temp.measure(call, size), 10000000))
+FROM (VALUES
+	('open brackets', 'kafka.split_pattern(repeat(''['', $1))', 16000),
+	('groups in a row', 'kafka.expand_pattern(repeat(''(a)'', $1))', 500),
+	('words of a connector', format('kafka.from_debezium(%L || pg_temp.list(''a%%sx'', $1, ''|'') || %L, ''kafka'')',
+		:'connector' || 'table.include.list=(', ')\\p'), 2000)) v (name, call, size);
+SELECT count(*) FROM kafka.expand_pattern('(' || pg_temp.list('s%s', 300, '|') || ')[.](' || pg_temp.list('t%s', 300, '|') || ')');
+SELECT count(*) FROM kafka.expand_pattern(repeat('(a)', 1000));
+
 -- Each of 300 patterns meets each of 3,000 columns, which needs no memory for each pair.
 SELECT format('CREATE TABLE wide_%s (id int PRIMARY KEY, email text, %s)', i, pg_temp.list('c%s int', 8))
 FROM generate_series(1, 300) i \set ECHO none \gexec

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import yaml
 
-from .document import Converter, Node, explain_syntax_errors
+from .document import Converter, Node, compose_documents
 from .problems import Problem
 
 # kafka.from_debezium() refuses a text with such a line. So no text that it has ever translated is now read as YAML.
@@ -93,9 +93,7 @@ def convert_connector(text: str, origin: str, pipeline: str = "") -> str:
     """origin: names the text in errors, such as "shop.yaml". pipeline: chooses among several connectors"""
     if text.lstrip().startswith(("{", "[", "/")) or not YAML_LINE.search(text):
         return text
-    with explain_syntax_errors(origin):
-        documents = list(yaml.compose_all(text, yaml.BaseLoader))
 
     # The other parts may have what our tree refuses, such as the keys of managedFields.
-    resource = choose_resource(list_resources(documents), origin, pipeline)
+    resource = choose_resource(list_resources(compose_documents(text, origin)), origin, pipeline)
     return convert_tree(Converter(Path(origin)).convert(find_member(resource, "spec") or resource, origin, 0))

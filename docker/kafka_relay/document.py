@@ -8,9 +8,9 @@ import os
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn, cast
 
 import yaml
 
@@ -19,6 +19,7 @@ from .texts import ENCODING_HINT, MAX_SIZE, read_bytes, read_text
 
 MAX_DEPTH = 30
 MAX_FILES = 100
+MAX_KEY = 1024  # as in YAML, unless a question mark precedes the key
 MAX_VARIABLES = 100  # in one value
 REFERENCE = re.compile(r"\$\$\{|\$\{([A-Za-z_]\w*)\}|\$\{[A-Za-z_]")
 PROVIDER = re.compile(r"\$\{(file|env|directory|secrets|configmaps):")
@@ -195,16 +196,6 @@ def parse_object(origin: str, source: str | bytes) -> dict[str, Node]:
                   r'Write {"name": "value", "other": true}, with \\ for each backslash.')
 
 
-class Loader(yaml.BaseLoader):
-    """YAML allows tabs between braces and brackets, and JSON is often indented so. PyYAML would refuse them."""
-
-    def scan_to_next_token(self) -> None:
-        super().scan_to_next_token()
-        while self.flow_level and self.peek() == "\t":
-            self.forward()
-            super().scan_to_next_token()
-
-
 def measure_expanded(text: str, place: str) -> int:
     names = [name for name in REFERENCE.findall(text) if name]
     if len(names) > MAX_VARIABLES:
@@ -212,20 +203,76 @@ def measure_expanded(text: str, place: str) -> int:
     return len(text) + sum(len(os.environ.get(name, "")) for name in names)
 
 
+def check_expanded_size(size: int, origin: str) -> None:
+    if size > MAX_SIZE:
+        raise Problem(f"{origin} has more than 1 MB when its aliases and variables are expanded")
+
+
+def check_file_count(count: int, origin: str) -> None:
+    if count > MAX_FILES:
+        raise Problem(f"{origin} names more than {MAX_FILES} files")
+
+
+class Loader(yaml.BaseLoader):
+    """Enforces the limits while it parses, so no later walk meets more than 1 MB.
+
+    An alias or a variable counts each time that it is used.
+    """
+
+    def __init__(self, source: str | bytes, origin: str) -> None:
+        super().__init__(source)
+        self.origin = origin
+        self.size = 0
+        self.sizes: dict[yaml.Node, int] = {}
+
+    def locate(self, mark: yaml.Mark) -> str:
+        return f"{self.origin}, line {mark.line + 1}"
+
+    def scan_to_next_token(self) -> None:
+        """YAML allows tabs between braces and brackets, and JSON is often indented so. PyYAML would refuse them."""
+        super().scan_to_next_token()
+        while self.flow_level and self.peek() == "\t":
+            self.forward()
+            super().scan_to_next_token()
+
+    def fetch_flow_collection_start(self, token_class: type) -> None:
+        """For each token PyYAML looks at all open braces and brackets."""
+        if self.flow_level > MAX_DEPTH:
+            raise refuse_depth(self.locate(self.get_mark()))
+        super().fetch_flow_collection_start(token_class)
+
+    def scan_tag_directive_value(self, start_mark: yaml.Mark) -> NoReturn:
+        """PyYAML would copy the directive's prefix into each tag, and no tag means anything here."""
+        raise Problem(f"{self.locate(start_mark)}: the directive %TAG is not supported", hint="Remove the line.")
+
+    def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node:  # noqa: ANN401
+        """Adds the node to the expanded size. An alias of a node that isn't complete yet would expand for ever."""
+        before, is_alias = self.size, self.check_event(yaml.AliasEvent)
+        node = cast(yaml.Node, super().compose_node(parent, index))
+        if not is_alias:
+            is_text = isinstance(node.value, str)
+            self.size += 1 + (measure_expanded(node.value, self.locate(node.start_mark)) if is_text else 1)
+            self.sizes[node] = self.size - before
+        elif node in self.sizes:
+            self.size += self.sizes[node]
+        else:
+            raise refuse_depth(self.locate(node.start_mark))
+        check_expanded_size(self.size, self.origin)
+        return node
+
+
 class Converter:
-    """Turns PyYAML's nodes into ours. An alias or a variable counts each time that it is used."""
+    """Turns PyYAML's nodes into ours. Each alias gets its own copy."""
 
     def __init__(self, path: Path) -> None:
-        self.path = path
-        self.size = self.files = 0
+        self.path, self.folder = path, path.parent
+        self.files = 0
+        self.scalars: dict[yaml.Node, Node] = {}  # a short value may have been typed with many lines
 
     def locate(self, node: yaml.Node) -> str:
         return f"{self.path.name}, line {node.start_mark.line + 1}"
 
     def convert(self, node: yaml.Node, place: str, depth: int) -> Node:
-        self.size += 1 + (measure_expanded(node.value, place) if isinstance(node, yaml.ScalarNode) else 1)
-        if self.size > MAX_SIZE:
-            raise Problem(f"{self.path.name} has more than 1 MB when its aliases and variables are expanded")
         if depth > MAX_DEPTH:
             raise refuse_depth(place)
         if not node.tag.startswith("tag:yaml.org,2002:"):
@@ -235,11 +282,15 @@ class Converter:
 
             # Further down, "file" is the name of a column.
             self.files += depth <= 3 and list(members) == ["file"]
-            if self.files > MAX_FILES:
-                raise Problem(f"{self.path.name} names more than {MAX_FILES} files")
-            return Node(members, place, folder=self.path.parent)
+            check_file_count(self.files, self.path.name)
+            return Node(members, place, folder=self.folder)
         if isinstance(node, yaml.SequenceNode):
             return Node([self.convert(item, self.locate(item), depth + 1) for item in node.value], place)
+        if node not in self.scalars:
+            self.scalars[node] = self.convert_scalar(node, place)
+        return replace(self.scalars[node], place=place)
+
+    def convert_scalar(self, node: yaml.Node, place: str) -> Node:
         # JSON writes a rare character as two escapes, which PyYAML doesn't join.
         text = node.value.encode("utf-16", "surrogatepass").decode("utf-16", "replace")
         if "\0" in text:
@@ -252,7 +303,7 @@ class Converter:
         if is_block and text and not text.endswith("\n") and not re.match(r".\d?-", typed):
             text += "\n"
         is_wrapped = sum(bool(line.strip()) for line in typed.splitlines()[1 if is_block else 0:]) > 1
-        return Node(text, place, style is None, self.path.parent, is_block, is_wrapped)
+        return Node(text, place, style is None, self.folder, is_block, is_wrapped)
 
     def convert_members(self, mapping: yaml.MappingNode, depth: int) -> dict[str, Node]:
         members: dict[str, Node] = {}
@@ -263,7 +314,7 @@ class Converter:
             key = name.value
 
             # Without quotes such a key is a mistyped pair, and may have a secret.
-            if not isinstance(key, str) or name.is_plain and re.match(r'[^"]*[=:]', key):
+            if not isinstance(key, str) or len(key) > MAX_KEY or name.is_plain and re.match(r'[^"]*[=:]', key):
                 raise Problem(f"{place}: the key is not a name",
                               hint='Write "key: value", with a space. Put a name that has : or = in quotes.')
             if key in members:
@@ -298,12 +349,23 @@ def explain_syntax_errors(name: str) -> Iterator[None]:
                       hint=ENCODING_HINT) from None
     except RecursionError:
         raise refuse_depth(name) from None
+    except (ValueError, OverflowError):
+        raise Problem(f"{name} has an escape or a directive whose number is too large",
+                      hint=SYNTAX_HINTS["escape"]) from None
+
+
+def compose_documents(text: str, origin: str) -> list[yaml.Node]:
+    with explain_syntax_errors(origin):
+        loader, documents = Loader(text, origin), []
+        while loader.check_node():
+            documents.append(cast(yaml.Node, loader.get_node()))
+    return documents
 
 
 def read_document(path: Path) -> Node:
     data = read_bytes(path, "the file that RELAY_CONFIG_FILE names")
     with explain_syntax_errors(path.name):
-        root = yaml.compose(data, Loader)
+        root = Loader(data, path.name).get_single_node()
     if not isinstance(root, yaml.MappingNode):
         raise Problem(f"{path.name} has no keys", hint='Begin the file with a line such as "name: shop".')
     return Converter(path).convert(root, path.name, 0)

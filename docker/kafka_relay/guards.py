@@ -4,13 +4,14 @@ A guard decides by the extension's rows and fields, never by the text of a messa
 An objection names the old and the new value, from which permission.py makes its code.
 """
 import hashlib
+import json
 import math
 import shlex
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import astuple, dataclass, field
 from typing import Any, NamedTuple
 
-from .options import Options, as_list, drop_nulls
+from .options import Options, as_list, drop_nulls, make_digest
 from .patterns import expand_groups
 from .permission import Objection
 from .problems import Problem
@@ -18,6 +19,9 @@ from .problems import Problem
 # These options of a table decide on topics, keys and partitions, and kafka.pipeline_tables doesn't show them.
 ROUTING = "route", "partition_by"
 OUTBOX_ROUTING = "topic", "topic_rules", "route_by", "key", "key_format", "partition"
+
+# The most that one field may take in all objections that share it
+MAX_SHARED_SIZE = 4 << 20
 
 SplitPattern = Callable[[str], list[str]]
 
@@ -132,14 +136,30 @@ def is_covered(pattern: str, patterns: Collection[str]) -> bool:
         is_among(word, patterns) for word in words)
 
 
+def share_field(value: object, count: int) -> object:
+    """Returns a field for so many objections. Their codes read it once for each, so a large one becomes a digest."""
+    return value if count * len(json.dumps(value)) <= MAX_SHARED_SIZE or count == 1 else make_digest(value)
+
+
+def omit_known[Rule: tuple[Any, ...]](rules: list[Rule], known: list[Rule]) -> list[Rule]:
+    """Returns the rules that aren't among the known ones. The last member of a rule is its value, which is JSON."""
+    def make_key(rule: Rule) -> tuple[object, ...]:
+        return *rule[:-1], json.dumps(rule[-1], sort_keys=True)
+
+    keys = set(map(make_key, known))
+    return [rule for rule in rules if make_key(rule) not in keys]
+
+
 def object_to_exclude(before: str | list[str] | None, after: str | list[str] | None, split: SplitPattern
                       ) -> list[Objection]:
     """The text decides, because the relay has no copies of excluded tables, and more such tables may come."""
     old, new = list_alternatives(before, split), list_alternatives(after, split)
     added = sorted({part.rstrip("\n") for part in new} - {part.rstrip("\n") for part in old})
     remaining = {*new, *(word for part in new for word in expand_groups(part))}
-    return [Objection("exclude_lost", (), part.rstrip("\n"), added, f'"exclude" no longer has "{part}"')
-            for part in old if not is_covered(part, remaining)]
+    lost = [part for part in old if not is_covered(part, remaining)]
+    shared = share_field(added, len(lost))
+    return [Objection("exclude_lost", (), part.rstrip("\n"), shared, f'"exclude" no longer has "{part}"')
+            for part in lost]
 
 
 def list_routing(options: Options) -> Options:
@@ -218,31 +238,41 @@ def object_to_lost_rules(before: State, after: State) -> Iterator[Objection]:
     The new value is the rules that the change adds, since they may take the place of the lost one.
     """
     rules = list_column_rules(before.options)
-    added = [rule for rule in list_column_rules(after.options) if rule not in rules]
+    added = omit_known(list_column_rules(after.options), rules)
     remaining = {word for pattern in list_hiding_patterns(after.options)
                  for word in [pattern, *expand_groups(pattern.rstrip("\n"))]}
 
     # If a rule in use only gets the mask "none", the objections to its columns tell of that.
     used = {column.pattern for table in before.tables.values() for column in table.columns.values()} - {".*"}
     remaining |= {pattern for pattern, _ in added if pattern in used}
-    for pattern in list_hiding_patterns(before.options):
-        if not is_covered(pattern, remaining):
-            yield Objection("column_rule_lost", (), [rule for rule in rules if is_among(pattern, rule[:1])], added,
-                            f'"column_rules" no longer hides later columns that match "{pattern}"')
+    lost = [pattern for pattern in dict.fromkeys(list_hiding_patterns(before.options))
+            if not is_covered(pattern, remaining)]
+    shared = share_field(added, len(lost))
+    with_pattern: dict[str, list[tuple[str, Any]]] = {}
+    for rule in rules:
+        with_pattern.setdefault(rule[0], []).append(rule)
+    for pattern in lost:
+        yield Objection("column_rule_lost", (), with_pattern[pattern.rstrip("\n")], shared,
+                        f'"column_rules" no longer hides later columns that match "{pattern}"')
+
+
+def object_to_lost_table_rules(before: State, after: State) -> Iterator[Objection]:
+    """The same for what table_rules give to later tables."""
     old, new = list_guarded_by_rules(before.options), list_guarded_by_rules(after.options)
-    for lost in old:
-        if lost not in new:
-            pattern, option, column, value = lost
-            what = f'the mask of column "{column}"' if column else f'the option "{option}"'
-            yield Objection("table_rule_lost", (pattern, option, column), value,
-                            [each for each in new if each.option == option and each not in old],
-                            f'"table_rules" no longer gives {what} to later tables that match "{pattern}"')
+    lost, added = omit_known(old, new), omit_known(new, old)
+    shared = {option: share_field([each for each in added if each.option == option], len(lost))
+              for option in {each.option for each in lost}}
+    for pattern, option, column, value in lost:
+        what = f'the mask of column "{column}"' if column else f'the option "{option}"'
+        yield Objection("table_rule_lost", (pattern, option, column), value, shared[option],
+                        f'"table_rules" no longer gives {what} to later tables that match "{pattern}"')
 
 
 def object_to_change(before: State, after: State, split: SplitPattern) -> list[Objection]:
     return [*(each for table in before.tables for each in object_to_table(table, before, after)),
             *object_to_keys(before, after),
             *object_to_lost_rules(before, after),
+            *object_to_lost_table_rules(before, after),
             *object_to_exclude(before.options.get("exclude"), after.options.get("exclude"), split)]
 
 

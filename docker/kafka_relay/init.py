@@ -13,6 +13,7 @@ from .connector import convert_connector
 from .draft import Draft
 from .inventory import PASSWORD_VARIABLE, Source, inspect_source
 from .problems import BadUsage, Problem, say
+from .properties import read_lines
 from .sinks import find_sink
 from .texts import read_text
 
@@ -41,8 +42,8 @@ def find_connector_login(connector: str) -> dict[str, str]:
         if connector.lstrip().startswith(("{", "[")):
             json.loads(connector, object_hook=objects.append)
         else:
-            objects = [{name.removeprefix("debezium.source."): value.strip()
-                        for name, value in javaproperties.loads(connector).items()}]
+            objects = [{line.key.removeprefix("debezium.source."): line.value.strip()
+                        for line in read_lines(connector) if isinstance(line, javaproperties.KeyValue)}]
     logins = [{ours: str(each[f"database.{theirs}"]) for theirs, ours in CONNECTOR_LOGIN.items()
                if each.get(f"database.{theirs}")} for each in objects if "database.hostname" in each]
     login = logins[0] if len(logins) == 1 else {}

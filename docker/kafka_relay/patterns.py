@@ -4,8 +4,15 @@ from collections.abc import Collection, Iterator
 
 from .session import Facts, Session
 
-# An escape, brackets, a bound, the beginning of a group, a word, or any other character
-TOKEN = re.compile(r"\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^]\\])*\]|\{\d[\d,]*\}|\((?:\?<?.)?|[\w-]+|.", re.DOTALL)
+# The extension refuses a new pattern with more levels of parentheses, but only when it gets the pattern.
+MAX_LEVELS = 30
+
+# The groups of a pattern are expanded only while the results have at most so many times the pattern's length.
+MAX_GROWTH = 128
+
+# An escape, brackets, a bound, the beginning of a group, a word, or any other character. A bracket that isn't closed
+# takes the rest of the pattern, or each further one would scan that again.
+TOKEN = re.compile(r"\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^]\\])*+\]?|\{\d[\d,]*\}|\((?:\?<?.)?|[\w-]+|.", re.DOTALL)
 
 LIST_MATCHING = """
 SELECT name FROM unnest(%s::text[]) name WHERE name ~* ANY (%s::text[]) AND name !~* ALL (%s::text[]) ORDER BY 1"""
@@ -41,18 +48,31 @@ def split_option(patterns: str | list[str] | None) -> list[str]:
     return patterns or []
 
 
+def spell_words(pattern: str, levels: int) -> Iterator[str]:
+    """Yields the words for expand_groups(). levels: how deeply it may still enter groups"""
+    for alternative in split_at("|", pattern):
+        edges = [token for token in list_outer_tokens(alternative) if levels and token[0][0] in "()"]
+        groups = [(opening, closing) for opening, closing in zip(edges[::2], edges[1::2], strict=False)
+                  if opening[0] in ("(", "(?:") and not alternative.startswith(tuple("?*+{"), closing.end())]
+        if not groups:
+            yield alternative
+        for opening, closing in groups:
+            for word in spell_words(alternative[opening.end():closing.start()], levels - 1):
+                yield alternative[:opening.start()] + word + alternative[closing.end():]
+
+
 def expand_groups(pattern: str) -> list[str]:
     """Returns a pattern for each alternative, also in a group such as public\\.(users|keys), for any may be mistyped.
 
-    Of two groups one stays whole, because not each pair of their words needs to exist.
+    Of two groups one stays whole, because not each pair of their words needs to exist. If the words would be too long
+    together, all groups stay whole.
     """
-    if len(alternatives := split_at("|", pattern)) > 1:
-        return [variant for alternative in alternatives for variant in expand_groups(alternative)]
-    edges = [token for token in list_outer_tokens(pattern) if token[0][0] in "()"]
-    return [pattern[:opening.start()] + word + pattern[closing.end():]
-            for opening, closing in zip(edges[::2], edges[1::2], strict=False)
-            if opening[0] in ("(", "(?:") and not pattern.startswith(tuple("?*+{"), closing.end())
-            for word in expand_groups(pattern[opening.end():closing.start()])] or [pattern]
+    words, room = [], MAX_GROWTH * len(pattern)
+    for word in spell_words(pattern, MAX_LEVELS):
+        if (room := room - len(word)) < 0:
+            return split_at("|", pattern)
+        words.append(word)
+    return words
 
 
 def list_matching(session: Session, names: list[str], include: list[str], exclude: Collection[str] = ()) -> list[str]:

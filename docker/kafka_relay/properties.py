@@ -1,5 +1,6 @@
 """Reads Kafka's settings, which are a JSON object or Java's properties."""
 import re
+from collections.abc import Iterator
 
 import javaproperties
 
@@ -8,6 +9,22 @@ from .java_client import needs_translation
 from .problems import Problem
 
 SECRET = re.compile(r"password|secret|token$|user\.info|username|mask_key|oauthbearer\.(client|config)|^aws\.")
+
+# A comment, or a line with those that continue it
+LINE = re.compile(r"(?!\Z)[ \t\f]*+(?:[#!][^\r\n]*+|(?:[^\\\r\n]++|\\(?:\r\n|.|\Z))*+)(?:\r\n|[\r\n]|\Z)", re.DOTALL)
+
+# The end of a continued line, or another escape. Before # or ! its backslash stays, so that no comment begins.
+ESCAPE = re.compile(r"(\\)(?:\r\n|[\r\n])[ \t\f]*(?=[#!])|\\(?:\r\n|[\r\n])[ \t\f]*|(\\.)", re.DOTALL)
+
+
+def read_lines(text: str) -> Iterator[javaproperties.PropertiesElement]:
+    """Parses as javaproperties does, but joins continued lines first, for which that library needs quadratic time."""
+    for source in LINE.findall(text):
+        line = next(javaproperties.parse(ESCAPE.sub(r"\1\2", source) or "\n"))
+        if isinstance(line, javaproperties.KeyValue):
+            yield javaproperties.KeyValue(line.key, line.value, source)
+        else:
+            yield javaproperties.Comment(source)
 
 
 def check_line(line: javaproperties.KeyValue, place: str) -> None:
@@ -29,7 +46,7 @@ def parse_properties(origin: str, text: str) -> dict[str, Node]:
     properties: dict[str, Node] = {}
     number = 1
     try:
-        for line in javaproperties.parse(text):
+        for line in read_lines(text):
             if isinstance(line, javaproperties.KeyValue):
                 check_line(line, place := f"{origin}, line {number}")
                 put(properties, line.key, Node(line.value.strip(), place))

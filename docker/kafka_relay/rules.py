@@ -3,11 +3,13 @@
 The extension tells which new patterns look mistyped, as it does for a call in SQL. A rule that an earlier "none" comes
 to overrule needs the user's permission too.
 """
-from collections.abc import Iterator
+import math
+from collections.abc import Collection, Iterator
+from functools import cache
 
 from .guards import State, list_hiding_patterns, list_rules, list_table_rule_hidings
-from .options import Options
-from .outlines import Outline, can_overlap, list_outlines, make_example, names_its_column, spell
+from .options import Options, make_digest
+from .outlines import Budget, Outline, OutOfStepsError, can_overlap, list_outlines, make_example, names_its_column, spell
 from .patterns import list_matching, review_patterns
 from .permission import Objection
 from .pipeline import PipelineStep
@@ -33,6 +35,8 @@ FROM line JOIN pg_class c ON c.oid = id JOIN pg_namespace n ON n.oid = relnamesp
 
 # Stands for the name of a later schema, table or column, which only a wildcard matches.
 LATER = "zq0_later_0qz"
+
+STEPS_OF_A_QUERY = 3000
 
 
 def list_column_patterns(options: Options) -> list[str]:
@@ -64,13 +68,18 @@ def list_wildcards(pattern: str) -> list[Outline]:
     return [outline for outline in list_outlines(pattern) if not names_its_column(outline)]
 
 
-def is_exception(session: Session, wildcard: Outline, hiding: str) -> bool:
+def omit_exceptions(session: Session, wildcards: list[Outline], hiding: str, budget: Budget) -> list[Outline]:
     """A wildcard that lies within a hiding rule is meant to overrule it, as "public.orders..*" is before ".*"."""
-    return bool(list_matching(session, [make_example(wildcard, LATER)], [hiding]))
+    if not wildcards:
+        return []
+    budget.spend(STEPS_OF_A_QUERY + len(hiding) + sum(map(len, wildcards)))
+    examples = {each: make_example(each, LATER) for each in wildcards}
+    within = set(list_matching(session, list(examples.values()), [hiding]))
+    return [each for each in wildcards if examples[each] not in within]
 
 
-def find_shadowed_rules(step: PipelineStep, new: list[str], columns: list[tuple[str, str, str]], after: State
-                        ) -> Iterator[Objection]:
+def find_shadowed_rules(step: PipelineStep, new: Collection[str], columns: list[tuple[str, str, str]], after: State,
+                        budget: Budget) -> Iterator[Objection]:
     """Objects to a new hiding rule if an earlier "none" sends one of its columns in clear, and that looks unintended.
 
     The order looks unintended if earlier rules take all columns of the new rule, or if the "none" takes by a wildcard
@@ -80,6 +89,7 @@ def find_shadowed_rules(step: PipelineStep, new: list[str], columns: list[tuple[
     names = [*later, *{name for name, _, _ in columns}]
     rules = list_rules(step.options, "column_rules")
     matches = [set(list_matching(step.session, names, [rule["pattern"]])) for rule in rules]
+    recall_wildcards = cache(list_wildcards)
     first: dict[tuple[str, str], int] = {}  # the number of the rule that takes each column
     for number, (rule, matching) in enumerate(zip(rules, matches, strict=True), 1):
         own = {(table, column) for name, table, column in columns if name in matching}
@@ -87,12 +97,13 @@ def find_shadowed_rules(step: PipelineStep, new: list[str], columns: list[tuple[
         first |= dict.fromkeys(free, number)
         if rule["mask"] == "none" or rule["pattern"] not in new:
             continue
-        wildcards = {earlier: [each for each in list_wildcards(rules[earlier - 1]["pattern"])
-                               if not is_exception(step.session, each, rule["pattern"])]
+        wildcards = {earlier: omit_exceptions(step.session, recall_wildcards(rules[earlier - 1]["pattern"]),
+                                              rule["pattern"], budget)
                      for earlier in {first[each] for each in own - free} if rules[earlier - 1]["mask"] == "none"}
         unintended = {(table, column) for name, table, column in columns
                       if (table, column) in own and first[table, column] in wildcards and (
-                          not free or any(can_overlap(each, spell(name)) for each in wildcards[first[table, column]]))}
+                          not free or any(can_overlap(each, spell(name), budget)
+                                          for each in wildcards[first[table, column]]))}
         for table, column in sorted(unintended):
             earlier = first[table, column]
             if is_clear(after, table, column):
@@ -103,44 +114,73 @@ def find_shadowed_rules(step: PipelineStep, new: list[str], columns: list[tuple[
                                 f"rule {earlier}")
 
 
-def list_precedences(rules: list[Options], hidden: dict[Outline, str]) -> dict[tuple[Outline, Outline], str]:
-    """Pairs each wildcard of a "none" with each of the hidden outlines that no rule before it has."""
-    pairs: dict[tuple[Outline, Outline], str] = {}
-    remaining = set(hidden)
-    for rule in rules:
-        if rule["mask"] == "none":
-            pairs |= {(each, outline): rule["pattern"] for each in list_wildcards(rule["pattern"])
-                      for outline in remaining}
-        else:
-            remaining -= set(list_outlines(rule["pattern"]))
-    return pairs
+def number_outlines(rules: list[Options], are_clear: bool) -> dict[Outline, int]:
+    """Returns for each wildcard of a "none", or for each outline of a hiding rule, the first rule that has it."""
+    numbers: dict[Outline, int] = {}
+    for number, rule in enumerate(rules):
+        if (rule["mask"] == "none") == are_clear:
+            for outline in (list_wildcards if are_clear else list_outlines)(rule["pattern"]):
+                numbers.setdefault(outline, number)
+    return numbers
 
 
-def find_outflanked_rules(step: PipelineStep, present: Options) -> Iterator[Objection]:
+def list_overtaken(before: list[Options], after: list[Options], budget: Budget) -> Iterator[tuple[str, Outline, str]]:
+    """Yields each "none" with its wildcard that newly comes before an applied hiding pattern, and may overlap it."""
+    were_clear, are_clear = (number_outlines(rules, True) for rules in (before, after))
+    are_hidden = number_outlines(after, False)
+
+    # Of the rules that have an outline, the objection names the last one. The latest outlines come first.
+    patterns = {outline: rule["pattern"] for rule in before if rule["mask"] != "none"
+                for outline in list_outlines(rule["pattern"])}
+    hidden = sorted(((are_hidden.get(outline, math.inf), was, outline)
+                     for outline, was in number_outlines(before, False).items()), reverse=True)
+    for wildcard, number in are_clear.items():
+        earlier = were_clear.get(wildcard, math.inf)
+        for now, was, outline in hidden:
+            if now < number:
+                break
+            budget.spend(1)
+            if was < earlier and can_overlap(wildcard, outline, budget):
+                yield after[number]["pattern"], wildcard, patterns[outline]
+
+
+def find_outflanked_rules(step: PipelineStep, present: Options, budget: Budget) -> Iterator[Objection]:
     """Objects if a wildcard of a "none" may take later columns from an applied rule that hides them.
 
     For example, "public.orders..*" is put before ".*[.]phone", and table orders has no phone yet, or doesn't exist.
     """
-    hidden = {outline: pattern for pattern in list_hiding_patterns(present) for outline in list_outlines(pattern)}
-    before, after = (list_precedences(list_rules(each, "column_rules"), hidden) for each in (present, step.options))
-    found = {(hidden[outline], clear, wildcard) for (wildcard, outline), clear in after.items()
-             if (wildcard, outline) not in before and can_overlap(wildcard, outline)}
-    for hiding, clear in sorted({(hiding, clear) for hiding, clear, wildcard in found
-                                 if not is_exception(step.session, wildcard, hiding)}):
-        yield Objection("column_rule_shadowed", (), hiding, clear,
-                        f'in "column_rules", "{clear}" may send later columns in clear that "{hiding}" hides today. '
-                        f'Put "{hiding}" first')
+    before, after = (list_rules(each, "column_rules") for each in (present, step.options))
+    found: dict[tuple[str, str], list[Outline]] = {}
+    for clear, wildcard, hiding in list_overtaken(before, after, budget) if before != after else ():
+        found.setdefault((hiding, clear), []).append(wildcard)
+    for (hiding, clear), wildcards in sorted(found.items()):
+        if omit_exceptions(step.session, wildcards, hiding, budget):
+            budget.spend(len(clear))
+            yield Objection("column_rule_shadowed", (), hiding, clear,
+                            f'in "column_rules", "{clear}" may send later columns in clear that "{hiding}" hides '
+                            f'today. Put "{hiding}" first')
+
+
+def collect_within_budget(objections: Iterator[Objection], present: Options, wanted: Options) -> list[Objection]:
+    """Returns the objections of a comparison of rules, or a single one if that comparison would take too long."""
+    try:
+        return list(objections)
+    except OutOfStepsError:
+        old, new = (make_digest(each.get("column_rules")) for each in (present, wanted))
+        return [Objection("column_rules_unjudged", (), old, new, '"column_rules" has too many wildcards with the mask '
+                          '"none" before rules that hide, so one of them may send hidden columns in clear. Put the '
+                          "rules that hide first")]
 
 
 def review_column_rules(step: PipelineStep, present: Options, tables: list[str], after: State) -> Iterator[Objection]:
     session, applied = step.session, list_hiding_patterns(present)
-    new = sorted(set(list_hiding_patterns(step.wanted.given)) - set(applied))
-    yield from find_outflanked_rules(step, present)
+    new = set(list_hiding_patterns(step.wanted.given)) - set(applied)
+    yield from collect_within_budget(find_outflanked_rules(step, present, Budget()), present, step.options)
     if new:
         columns = session.run(LIST_COLUMN_NAMES, tables, step.name)
         names = sorted({name for name, _, _ in columns})
         patterns = list_column_patterns(step.options)
-        known = [*applied, *list_hiding_patterns(step.earlier), *set(patterns) - set(new)]
+        known = [*applied, *list_hiding_patterns(step.earlier), *set(patterns) - new]
         clear = [name for name, table, column in columns if is_clear(after, table, column)]
         for row in review_patterns(session, "option column_rules", patterns, names, known, clear):
             if row["is_unmatched"]:
@@ -149,7 +189,8 @@ def review_column_rules(step: PipelineStep, present: Options, tables: list[str],
                                   f"column, but nearly matches column {near[0]}, which would be sent in clear")
                         for word, near in row["new_words"].items() if near)
         if has_clear_rule(step.options):
-            yield from find_shadowed_rules(step, new, columns, after)
+            yield from collect_within_budget(find_shadowed_rules(step, new, columns, after, Budget()), present,
+                                             step.options)
 
 
 def review_table_rules(step: PipelineStep, present: Options, tables: list[str]) -> Iterator[Objection]:

@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 from . import variables
 from .connector import convert_tree, list_publications
-from .document import Node, put, read_document
+from .document import Node, check_expanded_size, check_file_count, measure_expanded, put, read_document
 from .java_client import Translator
 from .jdbc import JDBC_PREFIX, convert_jdbc_url
 from .options import Options, as_list, drop_nulls, qualify_tables
@@ -156,13 +156,20 @@ def refuse_blanks(name: str, pipeline: Node) -> None:
                for key, node in pipeline.walk() if key and node.is_blank()])
 
 
+def is_inline(connector: Node) -> bool:
+    """Is this a connector's configuration itself, whose ${...} are not ours? In a file one line is a path."""
+    if isinstance(connector.value, str):
+        return bool(re.search(r"\n|^\{", connector.value.strip()))
+    return list(connector.value) != ["file"]
+
+
 def read_connector(node: Node | None) -> str:
-    """In a file one line is a path. Any other value is the configuration itself, whose ${...} are not ours."""
+    """Returns the text of a connector's configuration."""
     if node is None or node.is_null():
         return ""
     if isinstance(node.value, dict) and not node.find_file():
         return convert_tree(node)
-    if isinstance(node.value, str) and re.search(r"\n|^\{", node.value.strip()):
+    if isinstance(node.value, str) and is_inline(node):
         return node.value
     if node.folder and isinstance(node.value, str):
         return node.read_file("connector", node.folder / node.to_text("connector"))
@@ -275,6 +282,10 @@ class Inputs:
             # Each value is expanded by itself, so that a secret can't add a line.
             section.value = {name: Node(node.value, section.place, folder=section.folder)
                              for name, node in parse_properties(section.place, section.value).items()}
+
+            # An escape may have hidden a variable from the file's limits.
+            check_expanded_size(sum(measure_expanded(node.value, section.place) for _, node in section.walk()
+                                    if isinstance(node.value, str)), section.place)
         members = section.get_members("kafka")
         if (file := members.pop("file", None)) and section.folder:
             path = section.folder / file.to_text("file")
@@ -294,6 +305,8 @@ class Inputs:
             raise Problem(f'{section.place}: "pipelines" is empty', hint="Name a pipeline, or remove the line.")
         for name, node in pipelines.items():
             refuse_blanks(name, node)
+        connectors = filter(None, (node.get_members(name).get("connector") for name, node in pipelines.items()))
+        check_file_count(sum(not is_inline(each) for each in connectors), place)
         for key, node in variables.list_pipeline_nodes(self.values):
             if relay.name not in pipelines:
                 raise Problem(f'{node.place} is for the pipeline "{relay.name}", which the file lacks',

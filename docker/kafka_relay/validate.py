@@ -4,7 +4,6 @@ The extension judges all options, in a temporary server whose mode keeps it from
 variable or file is absent can't be judged, so only its name is. The result lists what was passed over.
 """
 import os
-import re
 from argparse import Namespace
 from collections.abc import Iterator
 from dataclasses import replace
@@ -22,7 +21,7 @@ from .problems import BadUsage, Problem, raise_all, say
 from .relay import check_options
 from .scratch import open_scratch_session
 from .session import Session, SqlProblem
-from .settings import Inputs, Pipeline, Settings, find_config_file
+from .settings import Inputs, Pipeline, Settings, find_config_file, is_inline
 from .texts import read_bytes
 from .translation import check_connector
 
@@ -96,13 +95,6 @@ class Absences:
             elif self.note_absent_file(node) if key == "connector" else self.note_absent(node, key == "start_offset"):
                 members[key] = make_stand_in(node, None)
                 self.partial.add(name)
-
-
-def is_inline(connector: Node) -> bool:
-    """Is this a connector's configuration itself, whose ${...} are not ours?"""
-    if isinstance(connector.value, str):
-        return bool(re.search(r"\n|^\{", connector.value.strip()))
-    return list(connector.value) != ["file"]
 
 
 def make_stand_in(node: Node, value: str | None) -> Node:

@@ -35,6 +35,7 @@ typedef struct Scanner
 	int			depth;			/* of parentheses */
 	int			lookaround;		/* the depth of the outermost lookahead or lookbehind; 0: there is none */
 	bool		lazy;			/* there was a lazy quantifier */
+	const char *compared_to;	/* the end of the last group whose words were compared */
 	bool		conditional;	/* there was a construct that may look ahead, or a bar outside of groups */
 } Scanner;
 
@@ -235,24 +236,62 @@ scan_quantifier(Scanner *s)
 	return NULL;
 }
 
+/* Orders words by their text, and equal ones by their place. */
+static int
+compare_words(const ListCell *a, const ListCell *b)
+{
+	const char *first = lfirst(a);
+	const char *second = lfirst(b);
+	int			order = strcmp(first, second);
+
+	return order != 0 ? order : (first > second) - (first < second);
+}
+
 /*
- * Java takes the first alternative that fits, and PostgreSQL the longest.  That is the same one in a group of words of
- * which none begins a later one.  The scanner stands at the bar after an alternative.
+ * Does a word begin a later one?  The words point into one string.  After sorting, a word's beginnings are on a stack.
+ * Each of these stands later in the string than the one above it, so only the top needs a comparison.
  */
 static bool
-is_clear_alternative(const Scanner *s)
+begins_later_word(List *words)
+{
+	List	   *beginnings = NIL;
+	ListCell   *lc;
+
+	list_sort(words, compare_words);
+	foreach(lc, words)
+	{
+		char	   *word = lfirst(lc);
+
+		while (beginnings != NIL && strncmp(word, llast(beginnings), strlen(llast(beginnings))) != 0)
+			beginnings = list_delete_last(beginnings);
+		if (beginnings != NIL && (char *) llast(beginnings) < word)
+			return true;
+		beginnings = lappend(beginnings, word);
+	}
+	return false;
+}
+
+/*
+ * Java takes the first alternative that fits, and PostgreSQL the longest.  That is the same one in a group of words of
+ * which none begins a later one.  The scanner stands at the bar after an alternative.  The group's first bar decides
+ * for all others.
+ */
+static bool
+is_clear_alternative(Scanner *s)
 {
 	const char *word = s->at;
-	const char *end = s->at + strspn(s->at, WORD "|");
+	List	   *words = NIL;
 
+	if (s->compared_to != NULL && s->at < s->compared_to)
+		return true;
+	s->compared_to = s->at + strspn(s->at, WORD "|");
 	while (word > s->start && is_one_of(word[-1], WORD))
 		word--;
-	if (word == s->start || !is_one_of(word[-1], "(|:>") || *end != ')')
+	if (word == s->start || !is_one_of(word[-1], "(|:>") || *s->compared_to != ')')
 		return false;
-	for (const char *c = s->at; c < end; c++)
-		if (*c == '|' && strncmp(c + 1, word, s->at - word) == 0)
-			return false;
-	return true;
+	for (char *rest = pnstrdup(word, s->compared_to - word); rest != NULL;)
+		words = lappend(words, strsep(&rest, "|"));
+	return !begins_later_word(words);
 }
 
 /* Notes the stem if the rest of the expression takes any text, and nothing before it can depend on that text. */

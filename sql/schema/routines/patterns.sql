@@ -1,25 +1,26 @@
 -- Finds the patterns that match nothing, guesses what was meant, and tells which new ones must be refused
 
--- A bar in parentheses, in brackets or after a backslash doesn't end an alternative.
+-- A bar in parentheses, in brackets or after a backslash doesn't end an alternative.  A bracket that isn't closed takes
+-- the rest of the pattern, or each further one would scan that again.
 CREATE FUNCTION kafka.split_pattern(pattern text) RETURNS SETOF text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET standard_conforming_strings = on AS $$
 DECLARE
-	alternative text := '';
+	tokens text[] := '{}';
 	depth integer := 0;
 	token text;
 BEGIN
 	FOR token IN
-		SELECT (regexp_matches(pattern, '\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^]\\])*\]|[^[\\()|]+|.', 'g'))[1]
+		SELECT (regexp_matches(pattern, '\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^]\\])*(?:\]|\\?$)|[^[\\()|]+|.', 'g'))[1]
 	LOOP
 		depth := depth + CASE token WHEN '(' THEN 1 WHEN ')' THEN -1 ELSE 0 END;
 		IF token = '|' AND depth = 0 THEN
-			RETURN NEXT alternative;
-			alternative := '';
+			RETURN NEXT array_to_string(tokens, '');
+			tokens := '{}';
 		ELSE
-			alternative := alternative || token;
+			tokens := array_append(tokens, token);
 		END IF;
 	END LOOP;
-	RETURN NEXT alternative;
+	RETURN NEXT array_to_string(tokens, '');
 END $$;
 COMMENT ON FUNCTION kafka.split_pattern(text) IS 'internal: the top-level alternatives of a pattern';
 
@@ -27,45 +28,48 @@ COMMENT ON FUNCTION kafka.split_pattern(text) IS 'internal: the top-level altern
 CREATE FUNCTION kafka.list_pattern_tokens(pattern text) RETURNS text[]
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET standard_conforming_strings = on AS $$
 	SELECT ARRAY(SELECT (regexp_matches(pattern,
-		'\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^]\\])*\]|\{\d[\d,]*\}|\((?:\?<?.)?|[\w-]+|.', 'g'))[1])
+		'\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^]\\])*(?:\]|\\?$)|\{\d[\d,]*\}|\((?:\?<?.)?|[\w-]+|.', 'g'))[1])
 $$;
 COMMENT ON FUNCTION kafka.list_pattern_tokens(text) IS 'internal: the pieces of a pattern';
 
 -- Returns the "words" of a pattern: one for each alternative, also in a group.  So s[.](a|b) has s[.]a and s[.]b.  Of
--- two groups one stays whole, because not each pair of their alternatives needs to exist.
+-- two groups one stays whole, because not each pair of their alternatives needs to exist.  An alternative is its only
+-- word if its words would have more than 500 times its length, as with thousands of groups in a row.
 CREATE FUNCTION kafka.expand_pattern(pattern text) RETURNS SETOF text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	alternative text;
-	token text;
-	place integer;
+	tokens text[];
 	depth integer;
-	opening text;
 	opened_at integer;
-	has_group boolean;
+	word text;
+	words text[];
+	head text;
+	tail text;
+	room bigint;
 BEGIN
 	FOR alternative IN SELECT kafka.split_pattern(pattern) LOOP
-		place := 1;
+		tokens := CASE WHEN strpos(alternative, '(') > 0 THEN kafka.list_pattern_tokens(alternative) ELSE '{}' END;
 		depth := 0;
-		has_group := false;
-		FOREACH token IN ARRAY CASE WHEN strpos(alternative, '(') > 0 THEN kafka.list_pattern_tokens(alternative)
-			ELSE '{}' END
-		LOOP
-			IF token ^@ '(' AND depth = 0 THEN
-				opening := token;
+		words := '{}';
+		room := 500 * octet_length(alternative)::bigint;
+		<<groups>>
+		FOR place IN 1..cardinality(tokens) LOOP
+			IF tokens[place] ^@ '(' AND depth = 0 THEN
 				opened_at := place;
 			END IF;
-			depth := depth + CASE WHEN token ^@ '(' THEN 1 WHEN token = ')' THEN -1 ELSE 0 END;
-			IF token = ')' AND depth = 0 AND opening IN ('(', '(?:') AND substr(alternative, place + 1, 1) !~ '[?*+{]' THEN
-				has_group := true;
-				RETURN QUERY SELECT left(alternative, opened_at - 1) || word || substr(alternative, place + 1)
-				FROM kafka.expand_pattern(substr(left(alternative, place - 1), opened_at + length(opening))) word;
-			END IF;
-			place := place + length(token);
+			depth := depth + CASE WHEN tokens[place] ^@ '(' THEN 1 WHEN tokens[place] = ')' THEN -1 ELSE 0 END;
+			CONTINUE WHEN (tokens[place] = ')' AND depth = 0 AND tokens[opened_at] IN ('(', '(?:')) IS NOT TRUE
+				OR left(tokens[place + 1], 1) IN ('?', '*', '+', '{');
+			head := array_to_string(tokens[:opened_at - 1], '');
+			tail := array_to_string(tokens[place + 1:], '');
+			FOR word IN SELECT kafka.expand_pattern(array_to_string(tokens[opened_at + 1:place - 1], '')) LOOP
+				room := room - octet_length(head) - octet_length(word) - octet_length(tail);
+				EXIT groups WHEN room < 0;
+				words := array_append(words, head || word || tail);
+			END LOOP;
 		END LOOP;
-		IF NOT has_group THEN
-			RETURN NEXT alternative;
-		END IF;
+		RETURN QUERY SELECT unnest(CASE WHEN room < 0 OR cardinality(words) = 0 THEN ARRAY[alternative] ELSE words END);
 	END LOOP;
 END $$;
 COMMENT ON FUNCTION kafka.expand_pattern(text) IS 'internal: a pattern for each alternative, also within groups';
@@ -120,10 +124,11 @@ BEGIN
 		item := regexp_replace(item, '(?<=[\w*)])\.(?=[\w(])', '[.]', 'g');
 
 		-- The name may lack its beginning or its end, or begin with a database or the wrong schema.  The rest of a
-		-- long list gets no such guesses, because each one reads all names.
+		-- long list gets no such guesses, because each one reads all names.  Nor does a very long item, which would
+		-- take seconds to compile for each.
 		guess := NULL;
 		FOR attempt IN 1..2 LOOP
-			EXIT WHEN guess IS NOT NULL OR cardinality(guesses) >= 20;
+			EXIT WHEN guess IS NOT NULL OR cardinality(guesses) >= 20 OR length(item) > 4000;
 			SELECT candidate INTO guess
 			FROM coalesce(CASE attempt WHEN 2 THEN kafka.respell_pattern(item, names) END, item) s,
 				substring(s FROM '^\w*(?:\[\.\]|\.)(\w.*)') rest,
@@ -152,9 +157,14 @@ DECLARE
 	candidates text[];
 	typed text;
 	rest text;
+	count integer := 0;
 BEGIN
 	FOR place IN 2..cardinality(tokens) LOOP
 		CONTINUE WHEN tokens[place] !~ '^[\w-]+$' OR tokens[place - 1] NOT IN ('.', '\.', '[.]');
+
+		-- No name has so many parts, and each one costs a copy of the word.
+		count := count + 1;
+		EXIT WHEN count > 200;
 		typed := lower(tokens[place]);
 		rest := array_to_string(tokens[place + 1:], '');
 		candidates := parts;
@@ -221,19 +231,24 @@ DECLARE
 		current_setting('kafka_relay.proposes_yaml', true) IS DISTINCT FROM 'on';
 
 	-- A relay has no copies of the tables that it excludes itself.  The word "auto" of its option store names no table.
-	exempt CONSTANT text[] := '{.*}'::text[] || ARRAY(SELECT kafka.split_pattern(exclude) FROM kafka.relay
-		WHERE item = 'option exclude') ||
-		CASE WHEN item = 'option store' AND kafka.relay_is_auto(to_jsonb(patterns[1])) THEN '{auto}'::text[] END;
+	-- This set and the others are the keys of objects, because a search in an array would read thousands of members.
+	exempt CONSTANT jsonb := (SELECT jsonb_object_agg(a, true) FROM unnest('{.*}'::text[]
+		|| ARRAY(SELECT kafka.split_pattern(exclude) FROM kafka.relay WHERE item = 'option exclude')
+		|| CASE WHEN item = 'option store' AND kafka.relay_is_auto(to_jsonb(patterns[1])) THEN '{auto}'::text[] END) a);
+	applied_set CONSTANT jsonb := coalesce((SELECT jsonb_object_agg(a, true) FROM unnest(applied) a), '{}');
+	harmless_set CONSTANT jsonb := coalesce((SELECT jsonb_object_agg(n, true) FROM unnest(harmless) n), '{}');
 	index CONSTANT jsonb := (SELECT jsonb_object_agg(key, own) FROM (
 		SELECT lower(key COLLATE "C"), array_agg(name)::text
 		FROM unnest(names) name,
 			unnest(ARRAY[split_part(name, '.', 1) || '.' || split_part(name, '.', 2), '.' || split_part(name, '.', -1)]) key
 		GROUP BY 1) t (key, own));
 	max_misses CONSTANT integer := greatest(10, 500000 / (cardinality(names) + 1));
+	number integer := 0;
 	misses integer := 0;
 	can_hide boolean;
 	is_new boolean;
-	known text[];
+	is_blank boolean;
+	known jsonb;
 	parts text[];
 	alternative text;
 	word text;
@@ -244,22 +259,24 @@ DECLARE
 	is_corrected boolean;
 	likely text;
 	near text[];
+	new_pairs jsonb[];
 	nearest text;
 BEGIN
-	FOR number IN 1..cardinality(patterns) LOOP
-		pattern := patterns[number];
-		can_hide := (is_rule OR item IN ('option exclude', 'argument exclude')) AND number <> ALL (harmless);
-		is_new := can_hide AND applied IS NOT NULL AND pattern <> ALL (applied);
+	FOREACH pattern IN ARRAY patterns LOOP
+		number := number + 1;
+		is_blank := pattern !~ '[^|]';
+		can_hide := (is_rule OR item IN ('option exclude', 'argument exclude')) AND NOT harmless_set ? number::text;
+		is_new := can_hide AND applied IS NOT NULL AND NOT applied_set ? pattern;
 		is_unmatched := false;
 		is_corrected := false;
-		new_words := '{}';
+		new_pairs := '{}';
 		unmatched := '{}';
 		corrected := '{}';
 		nearest := NULL;
 		FOR alternative IN SELECT kafka.split_pattern(pattern) LOOP
-			CONTINUE WHEN alternative = '' AND pattern ~ '[^|]';
-			corrected := corrected || alternative;
-			CONTINUE WHEN alternative = ANY (exempt) OR NOT is_new AND misses >= max_misses;
+			CONTINUE WHEN alternative = '' AND NOT is_blank;
+			corrected := array_append(corrected, alternative);
+			CONTINUE WHEN exempt ? alternative OR NOT is_new AND misses >= max_misses;
 			words := ARRAY(
 				SELECT w FROM unnest(CASE WHEN can_hide THEN ARRAY(SELECT kafka.expand_pattern(alternative))
 					ELSE ARRAY[alternative] END) w
@@ -267,7 +284,9 @@ BEGIN
 				LIMIT CASE WHEN NOT is_new THEN max_misses - misses END);
 			CONTINUE WHEN words = '{}';
 			is_missing := words = ARRAY[alternative] OR NOT kafka.try_indexed_pattern(alternative, names, index, flag);
-			unmatched := unmatched || CASE WHEN is_missing THEN ARRAY[alternative] ELSE words END;
+			FOREACH word IN ARRAY CASE WHEN is_missing THEN ARRAY[alternative] ELSE words END LOOP
+				unmatched := array_append(unmatched, word);
+			END LOOP;
 			IF misses < least(20, max_misses / 10) THEN
 				likely := CASE WHEN is_missing THEN kafka.guess_pattern(alternative, names, flag)
 					ELSE kafka.respell_pattern(alternative, names) END;
@@ -281,11 +300,12 @@ BEGIN
 
 			-- Version 1.7 has stored a pattern of a YAML block with its line break.
 			IF known IS NULL THEN
-				known := ARRAY(SELECT kafka.expand_pattern(rtrim(p, E'\n')) FROM unnest(applied) p);
+				known := coalesce((SELECT jsonb_object_agg(w, true)
+					FROM unnest(applied) p, kafka.expand_pattern(rtrim(p, E'\n')) w), '{}');
 				parts := ARRAY(SELECT DISTINCT string_to_table(lower(name), '.') FROM unnest(names) name);
 			END IF;
 			FOREACH word IN ARRAY words LOOP
-				CONTINUE WHEN rtrim(word, E'\n') = ANY (known);
+				CONTINUE WHEN known ? rtrim(word, E'\n');
 				is_unmatched := is_unmatched OR is_rule AND is_missing;
 				CONTINUE WHEN is_rule AND is_missing;
 
@@ -293,14 +313,15 @@ BEGIN
 				likely := CASE WHEN NOT is_rule THEN kafka.guess_pattern(word, exposed, flag) END;
 				near := CASE WHEN likely IS NULL THEN ARRAY(SELECT kafka.list_near_names(word, parts, exposed))
 					ELSE ARRAY(SELECT name FROM unnest(exposed) name WHERE name ~* format('^(?:%s)$', likely) ORDER BY 1) END;
-				new_words := new_words || jsonb_build_object(word, near);
+				new_pairs := array_append(new_pairs, jsonb_build_array(word, near));
 				nearest := coalesce(nearest, near[1]);
 			END LOOP;
 		END LOOP;
 		CONTINUE WHEN unmatched = '{}';
+		new_words := coalesce((SELECT jsonb_object_agg(pair ->> 0, pair -> 1) FROM unnest(new_pairs) pair), '{}');
 		is_refused := is_unmatched OR nearest IS NOT NULL;
 		finding := concat(CASE WHEN unmatched <> ARRAY(SELECT a FROM kafka.split_pattern(pattern) a WHERE a <> '')
-				AND pattern ~ '[^|]' THEN format('"%s" in ', array_to_string(unmatched, '|')) END,
+				AND NOT is_blank THEN format('"%s" in ', array_to_string(unmatched, '|')) END,
 			format('the pattern "%s" ', pattern),
 			CASE WHEN is_for_columns THEN format('of rule %s matches no column of a sent table', number)
 			ELSE 'matches no table' END,

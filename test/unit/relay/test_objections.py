@@ -10,8 +10,8 @@ from kafka_relay.guards import Keys, State, Table, object_to_keys
 
 TOP = Path(__file__).resolve().parents[3]
 
-# No file can cause these, so their cases are below.
-WITHOUT_SERVER = ["key_unknown"]
+# No file can cause the first, whose case is below. The second takes seconds, and its case is in test_linear.py.
+WITHOUT_SERVER = ["key_unknown", "column_rules_unjudged"]
 
 
 def list_difference_kinds() -> list[str]:

@@ -4,11 +4,11 @@ import random
 import re
 import unittest
 
-from kafka_relay.outlines import can_overlap, list_outlines, names_its_column, spell
+from kafka_relay.outlines import Budget, can_overlap, list_outlines, names_its_column, spell
 
 
 def have_common_name(one, other):
-    return any(itertools.starmap(can_overlap, itertools.product(list_outlines(one), list_outlines(other))))
+    return any(can_overlap(*pair, Budget()) for pair in itertools.product(list_outlines(one), list_outlines(other)))
 
 
 class OutlinesTest(unittest.TestCase):
@@ -44,5 +44,5 @@ class OutlinesTest(unittest.TestCase):
             outlines = list_outlines(pattern)
             for name in filter(re.compile(pattern).fullmatch, names):
                 matches += 1
-                self.assertTrue(any(can_overlap(each, spell(name)) for each in outlines), (pattern, name))
+                self.assertTrue(any(can_overlap(each, spell(name), Budget()) for each in outlines), (pattern, name))
         self.assertGreater(matches, 10_000)
