@@ -7,8 +7,8 @@
  * repeats a scout that has failed.  A standby waits until it has replayed its primary's update.
  *
  * Until then no worker runs, and the slots stay where they are.  The registry has the pipelines all the same, because
- * produce() needs nothing else, and because the views of all versions show the reason that they find there.  The one
- * query here reads only columns that each version has.  ddl/unfollowed.c keeps DDL away from the sent tables.
+ * produce() needs nothing else, and because the views of all versions show the reason that they find there.  The
+ * queries here read only columns that each version has.  ddl/unfollowed.c keeps DDL away from the sent tables.
  */
 #include "postgres.h"
 
@@ -110,16 +110,37 @@ run_update(void *arg)
 	return true;
 }
 
+/*
+ * Returns the remedy for an error whose SQLSTATE tells none.  The user's event triggers fire for each statement of the
+ * update, with the script's search_path, so one that works elsewhere may fail here.  No field of an error names them.
+ */
+static const char *
+propose_remedy(const ErrorData *error)
+{
+	const char *remedy = error->hint != NULL ? error->hint : "Correct the cause.";
+
+	tk_utility("SELECT string_agg(format('ALTER EVENT TRIGGER %I DISABLE', evtname), '; ' ORDER BY evtname) AS calls "
+			   "FROM pg_event_trigger WHERE evtenabled IN ('O', 'A') AND evtevent <> 'login' AND NOT EXISTS ("
+			   "SELECT FROM pg_proc p WHERE p.oid = evtfoid AND pronamespace = to_regnamespace('kafka')) "
+			   "HAVING count(*) > 0");
+	if (SPI_processed == 0)
+		return remedy;
+	return psprintf("%s If an event trigger of yours has raised the error, turn it off until the update is done: %s.",
+					remedy, tk_get_text(tk_make_row(SPI_tuptable->vals[0], SPI_tuptable->tupdesc), "calls"));
+}
+
 static Delay
 explain_failure(const char *version, const ErrorData *error)
 {
 	Delay		delay = {.state = TK_STATE_RETRYING};
-	const char *remedy = error->hint != NULL ? error->hint : "Correct the cause.";
+	const char *remedy;
 
 	if (error->sqlerrcode == ERRCODE_LOCK_NOT_AVAILABLE)
 		remedy = "End the transactions that have locks on the schema kafka, such as that of pg_dump. pg_locks shows them.";
 	else if (error->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST)
 		remedy = "Drop your object that depends on it, and create that again after the update.";
+	else
+		remedy = propose_remedy(error);
 	delay.reason = psprintf("the extension's catalog has version %s, and its update to " TK_VERSION " has failed: %s%s%s",
 							version, error->message, error->detail != NULL ? ". " : "",
 							error->detail != NULL ? error->detail : "");
@@ -212,17 +233,36 @@ tk_explain_outdated_catalog(const char **reason, TkDiagnosis *diagnosis)
 	return tk_state_name(RecoveryInProgress() ? TK_STATE_STANDBY : TK_STATE_STARTING);
 }
 
+/*
+ * Tells whether the update is under way.  It ends only when a scout has replaced the entries of publish_pipeline(),
+ * which look like those of paused pipelines.
+ */
+static bool
+is_update_under_way(void)
+{
+	TkEntryCopy copy = {0};
+
+	if (tk_is_catalog_outdated())
+		return find_failure() == NULL;
+	while (tk_copy_next_entry(MyDatabaseId, &copy))
+	{
+		if (copy.generation == 0 && !copy.gone)
+			return true;
+	}
+	return false;
+}
+
 void
 tk_await_update(void)
 {
 	int64		give_up;
 
-	if (tk_shared == NULL || !tk_is_catalog_outdated() || RecoveryInProgress() || IsBinaryUpgrade ||
-		MyBackendType == B_BG_WORKER || tk_blocks_update())
+	if (tk_shared == NULL || !(tk_is_catalog_outdated() || is_update_under_way()) || RecoveryInProgress() ||
+		IsBinaryUpgrade || MyBackendType == B_BG_WORKER || tk_blocks_update())
 		return;
 	give_up = tk_deadline_in(UPDATE_PATIENCE_MS);
 	tk_request_scout(MyDatabaseId);
-	while (tk_is_catalog_outdated() && find_failure() == NULL && tk_ms_until(give_up) > 0)
+	while (is_update_under_way() && tk_ms_until(give_up) > 0)
 		tk_nap(20);
 
 	/* The update's commit is visible before it has sent its invalidations, but it releases its locks afterwards. */

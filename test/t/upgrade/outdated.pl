@@ -108,6 +108,27 @@ wait_until { pipeline_field($standby, 'outdated', 'reason') eq 'keeps its replic
 'the standby to follow again';
 
 #
+# An event trigger makes the update fail, because the script has another search_path.
+#
+query($node, <<"SQL");
+CREATE TABLE ddl_log (tag text);
+CREATE FUNCTION log_ddl() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO ddl_log VALUES (tg_tag); END';
+CREATE EVENT TRIGGER "Logger" ON ddl_command_end EXECUTE FUNCTION log_ddl();
+$outdate;
+SQL
+$node->restart;
+wait_for_state($node, 'outdated', 'retrying');
+my ($disable) = pipeline_field($node, 'outdated', 'hint') =~ /until the update is done: (.*?)\./;
+is($disable, 'ALTER EVENT TRIGGER "Logger" DISABLE', "the hint names the user's event trigger, and none of ours");
+
+# The call follows the update's commit at once, so no scout has read the new catalog yet.
+is( $node->safe_psql('postgres', "BEGIN; $disable; ALTER EXTENSION transactional_kafka UPDATE; COMMIT;"
+		  . q(SELECT kafka.wait_for(pipeline => 'outdated'))),
+	't', 'the hint lets the update pass, and wait_for() waits for the pipeline to start');
+fails_with($node, q(SELECT kafka.wait_for(pipeline => 'outdated_paused')), qr/is not running\nDETAIL:  It is paused/,
+	'wait_for() still refuses the paused pipeline');
+
+#
 # A standby that is promoted on the older catalog updates it, and DDL waits for that.
 #
 query($node, "$outdate; INSERT INTO shop.people VALUES (3, 'secret')");
