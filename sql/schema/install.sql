@@ -79,8 +79,8 @@ INSERT INTO kafka.produce_key (key) VALUES (kafka.make_key() || pg_catalog.decod
 REVOKE ALL ON SCHEMA kafka FROM PUBLIC;
 GRANT USAGE ON SCHEMA kafka TO PUBLIC;
 
--- pg_dump reads these tables, which contain no secrets.  A database's owner must be able to dump it, and grants that
--- were written for version 1.1 don't name the others.
+-- pg_dump reads these tables, which contain no secrets.  A database's owner must be able to dump it.  A role for
+-- backups has grants on the first three only, also in stored dumps, and pg_dump fails on a table that it can't read.
 GRANT SELECT ON kafka.pipeline_id_seq, kafka.pipeline, kafka.pipeline_table TO pg_database_owner;
 GRANT SELECT ON kafka.field_name, kafka.replica_identity, kafka.pipeline_home, kafka.hidden_name, kafka.vacated_name,
 	kafka.detached_partition TO PUBLIC;

@@ -89,6 +89,34 @@ query($node, join('', map { "$update TO '1.$_';" } 1 .. 8) . "$update; $undo", d
 has_objects_of_new_installation($node, 'stepwise', 'a database that was updated step by step');
 
 #
+# An administrator has closed all routines. One role may read the views, and another one may manage pipelines.
+#
+query($node, 'CREATE DATABASE closed');
+query($node, <<"SQL", database => 'closed');
+$create;
+REVOKE ALL ON ALL ROUTINES IN SCHEMA kafka FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION kafka.live TO app;
+GRANT EXECUTE ON FUNCTION kafka.alter_pipeline TO keeper;
+$update;
+SQL
+
+sub list_executable
+{
+	my ($role, $names) = @_;
+
+	return query($node, "SELECT proname FROM pg_proc WHERE pronamespace = 'kafka'::regnamespace AND proname ~ '$names' "
+		  . "AND has_function_privilege('$role', oid, 'EXECUTE') ORDER BY 1", database => 'closed') =~ tr/\n/ /r;
+}
+my $samples = '^(live_wal|rebuild|drop_pipeline|relay_empty)$';
+
+# The policies of 1.2 need is_granted(), which tells a role only of its own grants.
+is(list_executable('public', '^(?!is_granted)'), '', 'the update opens no routine to PUBLIC');
+is(list_executable('app', $samples), 'live_wal', 'a reader of the views gets their new functions');
+is(list_executable('keeper', $samples), 'rebuild', 'a manager of pipelines gets the new calls, and no closed one');
+is(scalar(grep { /^REVOKE ALL ON PROCEDURE kafka.rebuild\(.* FROM PUBLIC/ } @{ list_dumped_grants('closed') }),
+	1, 'a dump keeps a new routine closed');
+
+#
 # In a database where another role had prepared the schema before 1.0 was installed, the update reports this, there is a
 # solution, and the planted operator is gone.
 #
