@@ -40,6 +40,7 @@ class LostRelay:
         """options: those of the new relay, with the extension's defaults"""
         self.session, self.wanted, self.conninfo = session, wanted, conninfo
         found = read_source(session, wanted.name, conninfo, options["login"])
+        self.id: str | None = found.get("relay")
         self.notes: list[Options] = found["notes"]
         self.note: Options = next((note for note in self.notes if note["is"] == "relay"), {})
         earlier = self.note or ({"options": found["settings"]} if found["settings"] else {})
@@ -75,9 +76,22 @@ class LostRelay:
         wanted = set(list_matching(self.session, list(names.values()), [self.wanted.include], excluded))
         return sorted(table for table, name in names.items() if name not in wanted)
 
+    def needs_disk(self) -> bool:
+        """May the lost volume alone have some changes? A relay releases its source only when Kafka has all."""
+        return not any(note["is"] == "released" for note in self.notes) and bool(self.session.fetch(
+            "SELECT kafka.relay_needs_lost_disk(%s, %s)", self.note or None, self.old_defaults))
+
     def list_objections(self) -> list[Objection]:
-        if not self.has_other_settings():
-            return []
+        """The code for a lost volume depends on its relay's id, so one that stays in the file gives up no later one."""
+        found = self.object_to_settings() if self.has_other_settings() else []
+        if self.needs_disk():
+            found.append(Objection("lost_disk", (), self.id, None, "the lost relay's volume may have changes that both "
+                                   "Kafka and the slot lack, and these would be given up. If that volume still exists, "
+                                   "start the container with it instead"))
+        return [replace(each, text=f"source: {each.text}") for each in found]
+
+    def object_to_settings(self) -> list[Objection]:
+        """Returns the objections to patterns and options that differ from the lost relay's."""
         found = list(map(object_to_removal, self.list_unmatched()))
         if not is_same_pattern(self.lost.get("exclude"), self.wanted.exclude):
             found += object_to_exclude(self.lost.get("exclude"), self.wanted.exclude, self.session.split_pattern)
@@ -87,4 +101,4 @@ class LostRelay:
         elif not self.agrees_with(self.lost):
             found += object_to_address(self.note["address"],
                                        self.session.fetch("SELECT kafka.relay_digest_address(%s)", self.conninfo))
-        return [replace(each, text=f"source: {each.text}") for each in found]
+        return found

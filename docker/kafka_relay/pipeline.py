@@ -16,7 +16,7 @@ from .permission import digest_secret
 from .places import find_member, find_place, run_at
 from .problems import Problem, format_message, log, raise_all
 from .session import Session, SqlProblem
-from .settings import Pipeline, Settings
+from .settings import Pipeline, Settings, find_config_file
 from .steps import quote_yaml
 from .translation import read_connector, translate
 
@@ -26,6 +26,9 @@ FACTS = OPTIONS, CONNECTOR, "connector_digest", "has_own_include", "held", "take
 
 # The extension writes these options in, and a successor inherits them.
 INHERITED = "continue_source", "source_defaults"
+
+# The first translation of a connector decides on these options for good.
+OF_TAKEOVER = "snapshot", "auto_repair", "compression"
 
 NOT_IN_PREREQUISITE_STATE = "55000"
 
@@ -97,6 +100,7 @@ class PipelineStep:
         self.session, self.wanted, self.name = session, wanted, wanted.name
         self.is_main = wanted.name == settings.relay.name
         self.source_patterns = [settings.relay.include], as_list(settings.relay.exclude or None)
+        self.kafka_nulls = [name for name, given in settings.kafka.items() if given.value is None]
         self.leaving: Collection[str] = ()  # in a trial, the copies that the source's new patterns will remove
         self.first_options: Options = {}  # of a connector, only for create_pipeline()
         is_own = session.fetch("SELECT rolsuper FROM kafka.pipeline JOIN pg_roles r ON r.oid = owner WHERE name = %s",
@@ -202,11 +206,11 @@ class PipelineStep:
         return f"{translation.notes}\n{json.dumps(translated)}"
 
     def follow_connector(self) -> None:
-        """Translates a changed connector again, as a new volume would. The takeover has decided on snapshots."""
+        """Translates a changed connector again, as a new volume would."""
         digest, former = digest_secret(read_connector(self.wanted)), self.memory[CONNECTOR]
         if self.memory["connector_digest"] not in (None, digest):
             self.translate_connector()
-            self.memory[CONNECTOR] = drop_nulls(self.memory[CONNECTOR] | {"snapshot": former.get("snapshot")})
+            self.memory[CONNECTOR] = drop_nulls(self.memory[CONNECTOR] | {key: former.get(key) for key in OF_TAKEOVER})
         self.memory["connector_digest"] = digest
 
     def follow_moved_masks(self, tables: Options) -> Options:
@@ -260,6 +264,11 @@ class PipelineStep:
             raise_all(self.find_lacks(rows, self.is_heir))
             self.memory["takes_no_offset"] = not self.takes_offset() or None
         self.check_offset()
+
+        # An heir keeps what these settings have meant to the lost pipeline's release (kafka.convert_options).
+        nulls = [*omit(self.wanted.given, drop_nulls(self.wanted.given)), *self.kafka_nulls]
+        self.session.run("SELECT set_config('kafka_relay.container', %s::text, false)",
+                         {"has_file": bool(find_config_file()), "nulls": nulls})
 
         # The memory comes first, because the call can't be a part of its transaction.
         self.remember_options()

@@ -238,6 +238,10 @@ class RelayStep:
         if patterns[1] != self.wanted.exclude:
             self.session.remember({"exclude_of_backlog": self.wanted.exclude})
         self.call_create(self.session, self.conninfo, lost)
+
+        # The guard has had its code. If a restart comes before this statement, the heirs ask again.
+        if lost and lost.needs_disk():
+            self.session.run("UPDATE kafka.relay SET adoption = adoption || %s", {"drops_disk": True})
         if patterns != (self.wanted.include, self.wanted.exclude):
             self.session.run("CALL kafka.alter_relay(%s, include => %s, exclude => %s)", self.wanted.name,
                              self.wanted.include, self.wanted.exclude)

@@ -19,6 +19,8 @@ SELECT (SELECT count(*) FROM kafka.relay_list_other_options(note -> 'options', k
     coalesce((note -> 'edition')::integer, 1)))
 FROM kafka.relay_list_lost(%s, 'pipeline') WHERE is_current"""
 
+CONVERT = "SELECT kafka.convert_translation(%s, note) FROM kafka.relay_list_lost(%s, 'pipeline') WHERE is_current"
+
 
 @dataclass
 class Translation:
@@ -50,7 +52,17 @@ def check_connector(session: Session, wanted: Pipeline) -> list[Problem]:
 
 
 def translate(session: Session, wanted: Pipeline, complete: Callable[[Options], Options]) -> Translation:
-    """complete() adds the file's options to those of a translation.
+    """Returns the translation of a pipeline's connector. A successor keeps the lost pipeline's repairs and codec.
+
+    complete() adds the file's options to those of a translation.
+    """
+    translation = choose_translation(session, wanted, complete)
+    translation.options = session.fetch(CONVERT, translation.options, wanted.name) or translation.options
+    return translation
+
+
+def choose_translation(session: Session, wanted: Pipeline, complete: Callable[[Options], Options]) -> Translation:
+    """Translates the connector with the defaults of the right version of Debezium.
 
     A successor must have the options of the lost pipeline, which an older image may have translated. The notes at the
     source don't tell which image that was. So the successor takes the translation that is closer to them.

@@ -129,6 +129,9 @@ CAUSE(SOURCE_MAY_BE_CLONE, "source_may_be_clone", "$advice", CLONE_STEPS)
 CAUSE(DIFFERS_FROM_LOST, "differs_from_lost", "$advice",
 	  SAY("Give the pipeline the lost one's tables and options in the file, or add the codes from the log to its "
 		  "\"allow\", and apply it."), CLONE_STEPS)
+CAUSE(NEEDS_LOST_DISK, "needs_lost_disk", "$advice",
+	  SAY("If the former volume still exists, stop this container, and start it with that volume."),
+	  SQL("Otherwise give up the changes that only that volume had", "SELECT kafka.forget_lost_pipeline($name)"))
 
 /* The pipeline runs, but something holds up the pipeline, its slot or its consumers. */
 CAUSE(OPEN_TRANSACTION, "open_transaction", "$advice")

@@ -5,7 +5,8 @@
  * Such a value is needed if no earlier record has it: the row has a new key, or its snapshot is still to come and will
  * leave the new version to the stream.  It is then a part of the record like any other.
  *
- * Otherwise it is an extra, which lets the record replace the earlier one.  "toast": "placeholder" does without extras.
+ * Otherwise it is an extra, which lets the record replace the earlier one.  "toast": "placeholder" does without extras,
+ * and "by_topic" has them only for a compacted topic, where the earlier record goes.
  * An extra never keeps a record from being sent.  It is left out if the record would be too large with it, if the
  * format has no form for it, or if it can't be decoded.
  *
@@ -111,7 +112,10 @@ needs_values(const TkTuples *tuples)
 static bool
 wants_extras(const TkRowChange *row)
 {
-	return tk_pipeline->options->toast == TK_TOAST_FETCH && tk_route_of_row(row) != NULL;
+	TkToastMode mode = tk_pipeline->options->toast;
+	const TkTopicRoute *route = mode != TK_TOAST_PLACEHOLDER ? tk_route_of_row(row) : NULL;
+
+	return route != NULL && (mode == TK_TOAST_FETCH || route->compacted);
 }
 
 static void

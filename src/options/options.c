@@ -158,7 +158,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"table_rules", OPTION_TABLE_RULES, PIPELINE(table_rules),.members = table_rule_specs},
 	{"hosts", OPTION_LIST, PIPELINE(hosts), EXPECTED("a list of the names of hosts")},
 	{"toast", OPTION_WORD, PIPELINE(toast), TK_TOAST_FETCH,
-	{{"fetch", TK_TOAST_FETCH}, {"placeholder", TK_TOAST_PLACEHOLDER}}},
+	{{"fetch", TK_TOAST_FETCH}, {"placeholder", TK_TOAST_PLACEHOLDER}, {"by_topic", TK_TOAST_BY_TOPIC}}},
 	{"generated_columns", OPTION_BOOL, PIPELINE(generated_columns), true},
 	{"children", OPTION_BOOL, PIPELINE(children), true},
 	{"topic_prefix", OPTION_PREFIX, PIPELINE(routing.naming.prefix), AT_MOST(TK_PREFIX_MAX)},

@@ -47,7 +47,8 @@ typedef enum TkUndeliverable
 typedef enum TkToastMode
 {
 	TK_TOAST_FETCH,
-	TK_TOAST_PLACEHOLDER
+	TK_TOAST_PLACEHOLDER,
+	TK_TOAST_BY_TOPIC			/* only for a topic that is known to be compacted */
 } TkToastMode;
 
 /* What is mended without a call of kafka.repair() */

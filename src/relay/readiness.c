@@ -30,7 +30,9 @@ PG_FUNCTION_INFO_V1(tk_relay_list_source);
 	"ARRAY(SELECT body -> 'note' || jsonb_build_object('seen_as', (" TK_SELECT_TABLE_NAMES " AND c.oid = " \
 	"coalesce(pg_partition_root(id), id))) FROM kafka_relay_NAME.message, CAST(body #>> '{note, oid}' AS oid) id " \
 	"WHERE NOT body ? 'until' AND body #>> '{note, is}' IN (" kinds "))"
-#define NOTES_OF_LOST LIST_NOTES("'relay', 'pipeline', 'table'")
+#define LIST_LOST(settings) \
+	LIST_SOURCE(LIST_NOTES("'relay', 'released', 'pipeline', 'table'"), settings) \
+	" || jsonb_build_object('relay', (SELECT to_jsonb(h) -> 'relay' FROM kafka_relay_NAME.heartbeat h))"
 #define FIND_LOST_NOTE \
 	"SELECT body -> 'note' FROM kafka_relay_NAME.message WHERE NOT body ? 'until' AND body #>> '{note, is}' = 'relay'"
 
@@ -157,8 +159,8 @@ tk_relay_finds_lost(PG_FUNCTION_ARGS)
  * SQL: kafka.relay_list_source(relay name, source text, login text, with_notes boolean) returns jsonb
  *
  * Returns the names of the source's "tables" and "partitions", also of those that the relay excludes.  With
- * "with_notes", "notes" has the current notes of a lost relay on itself, its pipelines and their tables, and
- * "settings" has that relay's patterns and options.  A table's note gets "seen_as", the name that patterns see now.
+ * "with_notes", "notes" has the current notes of a lost relay on itself, its pipelines and their tables, "relay" has
+ * its id, and "settings" has its patterns and options.  A table's note gets "seen_as", the name that patterns see now.
  * If no relay has the objects, "notes" has at most the note of a removal.
  */
 Datum
@@ -179,9 +181,9 @@ tk_relay_list_source(PG_FUNCTION_ARGS)
 	else if (!has_claimed_objects(source, relay))
 		sql = LIST_SOURCE(LIST_NOTES("'removed'"), "NULL");
 	else if (tk_has_source_settings(version))
-		sql = LIST_SOURCE(NOTES_OF_LOST, "kafka_relay_NAME.settings()");
+		sql = LIST_LOST("kafka_relay_NAME.settings()");
 	else
-		sql = LIST_SOURCE(NOTES_OF_LOST, "NULL");
+		sql = LIST_LOST("NULL");
 	listing = DirectFunctionCall1(jsonb_in,
 								  CStringGetDatum(tk_text_at(tk_ask_source(source, relay, sql, TK_NO_ARGS), 0, 0)));
 	listing = SPI_datumTransfer(listing, false, -1);

@@ -70,12 +70,13 @@ tk_choose_excuses(TkComparison *c, bool may_be_rewritten)
 {
 	const TkRow *topic = tk_find_written_topic(tk_pipeline->definition, c->topic);
 	bool		is_compacted = topic != NULL && DatumGetBool(tk_get_value(topic, "compacted"));
+	TkToastMode toast = tk_pipeline->options->toast;
 	TkExcuses  *excuses = &c->excuses;
 
 	excuses->has_no_snapshot = !tk_has_whole_snapshot(c);
 	excuses->may_be_compacted = is_compacted || topic == NULL || tk_is_null(topic, "compacted");
-	excuses->allows_placeholders = tk_pipeline->options->toast == TK_TOAST_PLACEHOLDER && !may_be_rewritten &&
-		(c->warned_kinds & TK_WARNING_BIT(TK_WARNING_VALUE_MISSING)) == 0;
+	excuses->allows_placeholders = (toast == TK_TOAST_PLACEHOLDER || (toast == TK_TOAST_BY_TOPIC && !is_compacted)) &&
+		!may_be_rewritten && (c->warned_kinds & TK_WARNING_BIT(TK_WARNING_VALUE_MISSING)) == 0;
 	excuses->may_be_rewritten = may_be_rewritten;
 	excuses->expects_stale_keys = expects_stale_keys(c);
 }

@@ -150,7 +150,7 @@ have_same_key(const TkItem *a, const TkItem *b)
 static bool
 accepts_placeholders(const TkComparison *c)
 {
-	return tk_pipeline->options->toast == TK_TOAST_PLACEHOLDER || tk_is_silent(c->request) ||
+	return tk_pipeline->options->toast != TK_TOAST_FETCH || tk_is_silent(c->request) ||
 		c->sparing == TK_SPARE_VALUES;
 }
 

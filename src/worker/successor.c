@@ -68,21 +68,24 @@ tk_end_heir_watch(void)
 /*
  * Asks kafka.relay_check_heir(), and returns in an open transaction if the heir may go on.  Otherwise it shows the
  * reason, and waits until the user changes the pipeline, which restarts the worker.  sent: the source's position in
- * Kafka, or NULL if that has not been read yet.
+ * Kafka, or NULL if that has not been read yet.  is_final: no other relay moves that position.
  */
 static void
-begin_or_await_user(const XLogRecPtr *sent)
+begin_or_await_user(const XLogRecPtr *sent, bool is_final)
 {
 	static TkStatement check = {
-		"SELECT c.* FROM kafka.pipeline p, kafka.relay_check_heir(p, $2) c WHERE pipeline_id = $1 "
-		"FOR NO KEY UPDATE OF p", 2, {INT4OID, LSNOID}, NULL
+		"SELECT c.* FROM kafka.pipeline p, kafka.relay_check_heir(p, $2, $3) c WHERE pipeline_id = $1 "
+		"FOR NO KEY UPDATE OF p", 3, {INT4OID, LSNOID, BOOLOID}, NULL
 	};
-	Datum		values[] = {Int32GetDatum(tk_pipeline->definition->pipeline_id), LSNGetDatum(sent != NULL ? *sent : 0)};
+	Datum		values[] = {
+		Int32GetDatum(tk_pipeline->definition->pipeline_id), LSNGetDatum(sent != NULL ? *sent : 0),
+		BoolGetDatum(is_final)
+	};
 	const TkRow *row;
 	TkDiagnosis diagnosis = TK_NO_CAUSE;
 
 	tk_catalog_begin();
-	row = tk_fetch_row(&check, values, sent != NULL ? "  " : " n");
+	row = tk_fetch_row(&check, values, sent != NULL ? "   " : " n ");
 	if (row == NULL || tk_is_null(row, "reason"))
 		return;
 	ereport(tk_choose_wait_level(tk_pipeline->name),
@@ -99,9 +102,9 @@ begin_or_await_user(const XLogRecPtr *sent)
 }
 
 static void
-check_heir(const XLogRecPtr *sent)
+check_heir(const XLogRecPtr *sent, bool is_final)
 {
-	begin_or_await_user(sent);
+	begin_or_await_user(sent, is_final);
 	(void) tk_catalog_commit();
 }
 
@@ -220,16 +223,16 @@ tk_await_inheritance(void)
 	TkProgress	progress;
 	XLogRecPtr	none = InvalidXLogRecPtr;
 
-	check_heir(NULL);
+	check_heir(NULL, false);
 	if (!read_progress(&progress))
-		check_heir(&none);
+		check_heir(&none, true);
 	else
 	{
 		for (bool stands_still = false;;)
 		{
 			Watch		watch;
 
-			check_heir(&progress.source_lsn);
+			check_heir(&progress.source_lsn, stands_still);
 			if (stands_still)
 				break;
 			tk_show_wait("makes sure that the lost relay no longer runs it",
@@ -255,7 +258,7 @@ tk_finish_inheritance(void)
 
 	if (relayed == NULL || !relayed->inherits)
 		return;
-	begin_or_await_user(&relayed->source_lsn);
+	begin_or_await_user(&relayed->source_lsn, true);
 	values[0] = Int32GetDatum(tk_pipeline->definition->pipeline_id);
 	values[1] = LSNGetDatum(relayed->source_lsn);
 	values[2] = Int64GetDatum((int64) (relayed->highest_lsn + SHIFT_MARGIN));

@@ -127,6 +127,7 @@ tk_warn_of_changed_topic(const TkSentTable *table, const char *topic, int partit
 		warn_of_partitions(table, topic, partitions, change->had_partitions);
 
 	/* The topic may have placeholders from a time with another option or another default. */
-	if (change->newly_compacted && (table->operations & TK_OP_UPDATE) != 0 && table->options->toast == TK_TOAST_FETCH)
+	if (change->newly_compacted && (table->operations & TK_OP_UPDATE) != 0 &&
+		table->options->toast != TK_TOAST_PLACEHOLDER)
 		warn_of_compaction(table, topic);
 }

@@ -17,6 +17,7 @@ BEGIN ATOMIC
 		('from_debezium', 'text, name', true),
 		('resync_relay', 'name', true),
 		('review_patterns', 'text, text[], text[]', false),
+		('relay_check_heir', 'kafka.pipeline, pg_lsn', false),
 		('relay_compare_options', 'jsonb, jsonb', false),
 		('relay_compare_options', 'jsonb, jsonb, integer', false),
 		('relay_compare_ruled', 'kafka.pipeline, regclass, jsonb, jsonb', false),

@@ -21,6 +21,16 @@
 --   streams     the subscription has been enabled
 --   running     an heir has found that the "lost" relay still runs (../../worker/successor.c)
 --   reviews     what a container has accepted for each heir of its file (differences.sql)
+--   drops_disk  the user of a container has given up the changes that only the lost relay's disk has
+
+-- Returns whether the lost relay has let the slot pass changes that Kafka lacked, so that only its disk has them.
+-- "note" is its note of the kind "relay", or null.  Today's relays write that note before a pipeline sends.  So without
+-- it only the relay of an earlier release counts, from which the new relay has inherited "old_defaults".
+CREATE FUNCTION kafka.relay_needs_lost_disk(note jsonb, old_defaults jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(note @> '{"confirm": "disk"}' OR note @> '{"relies_on_disk": true}', old_defaults <> '{}')
+$$;
+COMMENT ON FUNCTION kafka.relay_needs_lost_disk(jsonb, jsonb) IS 'internal: whether only a lost disk may have changes';
 
 -- Returns the position up to which the source has the same WAL as the server that the lost relay followed.
 --

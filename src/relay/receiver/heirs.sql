@@ -6,7 +6,7 @@
 -- of an adoption.  Three of them are in this file:
 --
 --   kafka.relay_begin_heir()    in create_pipeline(): takes over the progress topic, transactional ids and masks
---   kafka.relay_check_heir()    in the worker: holds the heir back if it differs, or if the source may be a clone
+--   kafka.relay_check_heir()    in the worker: holds the heir back if it differs, may be on a clone, or lacks changes
 --   kafka.relay_finish_heir()   after the fence: stores the position, the warnings, the snapshots and a pause
 --
 -- Unless the user accepts a difference, an heir reveals no value that the notes show as hidden.  Where a topic may lack
@@ -127,12 +127,24 @@ COMMENT ON FUNCTION kafka.relay_inherit_masks(kafka.pipeline) IS 'internal: hide
 -- original's pipeline and write into its topics.  Each of the causes below may be a sign of that.  "reason" lists all
 -- that apply, and "hint" has the remedy for the first.  forget_lost_pipeline() overrides them all ("is_accepted"),
 -- whereas a review only accepts differences (differences.sql).
-CREATE FUNCTION kafka.relay_check_heir(p kafka.pipeline, sent pg_lsn, OUT reason text, OUT hint text, OUT cause text)
+--
+-- The heir also waits if the lost relay's disk may have changes that both Kafka and the slot lack, because that relay
+-- can send them until an heir fences it.  If the notes tell so, all heirs wait, as the first fence ends the chance for
+-- all.  Otherwise the positions show the gap.  This cause alone holds the heir back only if "sent" "is_final", so that
+-- the worker first finds out whether the other relay still runs.
+CREATE FUNCTION kafka.relay_check_heir(p kafka.pipeline, sent pg_lsn, is_final boolean, OUT reason text, OUT hint text,
+	OUT cause text)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	differences text[] := ARRAY(SELECT kafka.relay_list_differences(p));
 	progress text := (SELECT progress_topic FROM kafka.pipeline_state WHERE pipeline_id = p.pipeline_id);
 	adoption jsonb := (SELECT r.adoption FROM kafka.relay r);
+	confirmed pg_lsn := adoption ->> 'confirmed';
+	disk text := CASE WHEN NOT adoption ? 'drops_disk' AND confirmed NOT IN ('0/0', (adoption ->> 'described')::pg_lsn)
+		AND (nullif(sent, '0/0') < confirmed OR kafka.relay_needs_lost_disk(
+			(SELECT note FROM kafka.relay_lost_note WHERE is_current AND note ->> 'is' = 'relay'),
+			(SELECT old_defaults FROM kafka.relay)))
+		THEN 'the disk of the lost relay may have changes that both Kafka and the source''s slot lack' END;
 BEGIN
 	IF (SELECT released IS NOT NULL FROM kafka.relay) THEN
 		reason := 'sends nothing yet, because the lost relay has released its source';
@@ -142,7 +154,7 @@ BEGIN
 	ELSIF (SELECT is_accepted FROM kafka.relay_heir WHERE pipeline_id = p.pipeline_id) THEN
 		RETURN;
 	END IF;
-	SELECT 'sends nothing yet, because ' || string_agg(sign, ', and ' ORDER BY rank),
+	SELECT 'sends nothing yet, because ' || string_agg(sign, ', and ' ORDER BY rank) || coalesce(', and ' || disk, ''),
 		format('If the source is a clone, CALL kafka.drop_pipeline(%1$L); SELECT kafka.forget_lost_pipeline(%1$L); '
 			'and create the pipeline with its own topic_prefix, and its own topics for outboxes. '
 			'If the source is the original, ', p.name)
@@ -184,19 +196,28 @@ BEGIN
 		WHERE sent = '0/0' AND EXISTS (SELECT FROM kafka.relay_list_lost(p.name, 'row')
 			WHERE note ->> 'of' = 'written_topic' AND note #>> '{row, topic}' <> progress)
 	) signs (rank, sign, remedy);
+	IF reason IS NULL AND is_final AND disk IS NOT NULL THEN
+		reason := 'sends nothing yet, because ' || disk;
+		hint := format('If that disk still exists, start its relay again, which then gets the slot back. '
+			'To give these changes up for good, SELECT kafka.forget_lost_pipeline(%L).', p.name);
+		cause := 'needs_lost_disk';
+	END IF;
 END $$;
-COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline, pg_lsn) IS 'internal: why a pipeline waits for the user';
+COMMENT ON FUNCTION kafka.relay_check_heir(kafka.pipeline, pg_lsn, boolean) IS
+'internal: why a pipeline waits for the user';
 
 -- Makes a new pipeline an heir if the adoption waits for its name, and returns whether it has done so.  This runs in
 -- the transaction of create_pipeline().  Another name is refused while a lost pipeline has not been created again.
 --
 -- The heir gets the lost pipeline's hidden names, masks, old defaults, progress topic and transactional ids.  With the
--- same ids, each of the two pipelines can fence the other.
+-- same ids, each of the two pipelines can fence the other.  A container describes its settings in
+-- kafka_relay.container, because the old defaults depend on them.
 CREATE FUNCTION kafka.relay_begin_heir(id integer) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	p kafka.pipeline := (SELECT r FROM kafka.pipeline r WHERE pipeline_id = id);
 	lost jsonb := (SELECT note FROM kafka.relay_list_lost(p.name, 'pipeline') WHERE is_current);
+	container jsonb := nullif(current_setting('kafka_relay.container', true), '');
 	awaited name := (SELECT min(name::text) FROM kafka.relay_heir h
 		WHERE kafka.relay_awaits(h) AND name NOT IN (SELECT name FROM kafka.pipeline));
 BEGIN
@@ -217,9 +238,9 @@ BEGIN
 	UPDATE kafka.pipeline SET options = jsonb_build_object('continue_source', lost -> 'continue_source') || options
 	WHERE pipeline_id = id AND lost ? 'continue_source';
 	UPDATE kafka.pipeline SET (options, old_defaults) = (
-		SELECT c.options, c.old_defaults FROM kafka.relay r, kafka.convert_options(
-			CASE WHEN r.adoption -> 'reviews' ? p.name THEN 'container' ELSE 'heir' END, pipeline.options,
-			coalesce(lost, '{}')) c)
+		SELECT c.options, c.old_defaults FROM kafka.convert_options(
+			CASE WHEN container IS NULL THEN 'heir' ELSE 'container' END, pipeline.options,
+			coalesce(lost, '{}') || coalesce(container, '{}') || jsonb_build_object('server', p.server)) c)
 	WHERE pipeline_id = id;
 	UPDATE kafka.pipeline_state
 	SET progress_topic = lost ->> 'progress_topic', prefix = lost ->> 'prefix',

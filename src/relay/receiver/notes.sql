@@ -251,7 +251,7 @@ CREATE FUNCTION kafka.relay_list_notes() RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 	SELECT jsonb_build_object('is', 'relay', 'history', heartbeat -> 'proven', 'confirm', confirm, 'store', store,
 		'address', kafka.relay_note_address(), 'rules', jsonb_build_object('include', include, 'exclude', exclude),
-		'old_defaults', old_defaults, 'dropped', ARRAY(
+		'relies_on_disk', relies_on_disk, 'old_defaults', old_defaults, 'dropped', ARRAY(
 			SELECT unnest(dropped_pipelines) EXCEPT SELECT name FROM kafka.pipeline WHERE NOT dropping ORDER BY 1))
 	FROM kafka.relay
 	UNION ALL
@@ -267,7 +267,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 		SELECT jsonb_strip_nulls(jsonb_build_object('is', 'pipeline', 'progress_topic', s.progress_topic,
 			'prefix', s.prefix, 'pool_size', s.pool_size, 'options', kafka.relay_digest_chosen(p),
 			'rules', kafka.relay_note_rules(p.options), 'old_defaults', p.old_defaults,
-			'paused', nullif(NOT p.enabled, false),
+			'paused', nullif(NOT p.enabled, false), 'of_takeover', jsonb_build_object(
+				'auto_repair', p.options -> 'auto_repair', 'compression', p.options -> 'compression'),
 			'edition', (SELECT max(edition) FROM kafka.relay_list_shared_options()),
 			'mask_key', kafka.relay_digest_mask_key(p), 'continue_source', p.options -> 'continue_source',
 			'source_defaults', nullif(coalesce((p.options ->> 'source_defaults')::boolean, true), false)))
@@ -286,8 +287,8 @@ CREATE FUNCTION kafka.relay_stamp_notes() RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN md5(concat(
-		(SELECT (heartbeat -> 'proven', confirm, store, include, exclude, old_defaults, dropped_pipelines)
-			FROM kafka.relay),
+		(SELECT (heartbeat -> 'proven', confirm, relies_on_disk, store, include, exclude, old_defaults,
+			dropped_pipelines) FROM kafka.relay),
 		kafka.relay_note_address(),
 		ARRAY(SELECT (pipeline_id, kafka.relay_list_supplied(pipeline_id)) FROM kafka.pipeline ORDER BY 1),
 		ARRAY(SELECT (pipeline_id, kafka.relay_digest_mask_key(p)) FROM kafka.pipeline p ORDER BY 1),

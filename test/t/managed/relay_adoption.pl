@@ -213,14 +213,36 @@ relay_becomes($relay, qr/^running\|the source keeps its WAL until the relay's st
 is(query($source, "SELECT confirmed_flush_lsn < '$written' $slot"), 't', '... before the slot moves');
 query($relay, q(SELECT kafka.alter_pipeline('ra', '{"standby_confirms": 0}')));
 await_confirmation();
+
+# A successor leaves the lost relay the chance to send what only its disk has.
+my $lost = $relay;
+lose_relay($lost, $source, comes_back => 1);
+$relay = $old;
+query($relay, $adopt);
+query($relay, $create =~ s/"include"/"exclude": "public.removed", $&/r);
+query($relay, $narrow) if $filters;
+wait_until { pipeline_field($relay, 'ra', 'cause') eq 'needs_lost_disk' } 'the successor to ask';
+$lost->start;
+relay_becomes($relay, qr/^failed\|another relay of this name has the slot/, 'the lost disk gets the slot back');
+query($relay, q(CALL kafka.drop_pipeline('ra', force => true); CALL kafka.drop_relay('ra')));
+$relay = $lost;
+query($relay, q(CALL kafka.resume('ra')));
+catch_up($relay);
+is(list_events(), '1 2 3 4 5 6 7', 'the event that only that disk had is sent');
+
+query($relay, q(CALL kafka.pause('ra')));
+query($source, q(INSERT INTO stored VALUES (70)));
+await_confirmation();
 lose_relay($relay, $source);
 write_all(8);
 $relay = $old;
 like(try_sql($relay, $adopt), qr/WARNING:  the lost relay had the options \{"confirm": "disk"\}/,
 	'the call tells of other options');
-query($relay, try_sql($relay, $create) =~ /original, .*(SELECT kafka.forget_lost_pipeline.*)\.$/m);
+my $objection = try_sql($relay, $create);
+like($objection, qr/, and the disk of the lost relay may have changes/, 'a difference does not hide the disk');
+query($relay, $objection =~ /original, .*(SELECT kafka.forget_lost_pipeline.*)\.$/m);
 catch_up($relay);
-is(list_events(), '1 2 3 4 5 6 8', 'after a gap a relay sends what the slot has');
+is(list_events(), '1 2 3 4 5 6 7 8', 'after a gap a relay sends what the slot has');
 like(list_warnings(), qr/outbox:skipped .* stored:skipped/, '... and warns of each table');
 is(list_rows('removed'), 'r{id:1}', 'the user can decide to send more');
 unlike(list_rows('people'), qr/secret/, '... and a kept mask outlasts two relays');

@@ -132,6 +132,27 @@ query($source, 'INSERT INTO orders VALUES (3)');
 catch_up($relay);
 is(list_orders(), '1 2 3', "the heir sends the slot's changes with the lost mask, and none of the clone");
 
+# With "confirm: disk" only the volume has the fourth order.
+like(apply($file =~ s/^source:\n/$&  confirm: disk\n/mr), qr/^0: /, 'the relay confirms what its disk has');
+query($relay,  q(CALL kafka.pause('heirs')));
+query($source, 'INSERT INTO orders VALUES (4)');
+my $written = query($source, 'SELECT pg_current_wal_lsn()');
+wait_until { query($source, "SELECT confirmed_flush_lsn >= '$written' FROM pg_replication_slots") eq 't' }
+'the slot to pass the order';
+wait_until { query($source, q(SELECT count(*) FROM kafka_relay_heirs.message
+	WHERE NOT body ? 'until' AND body -> 'note' ? 'paused')) } 'the note of the pause';
+my $id = query($relay, 'SELECT id FROM kafka.relay');
+$container->lose_volume;
+$result = start_with($file);
+objects($result, lost_disk => qr/source: the lost relay's volume may have changes that both Kafka and the slot lack/);
+is(query($source, 'SELECT relay FROM kafka_relay_heirs.heartbeat'), $id, 'the lost volume could still go on');
+like($container->allow($result), qr/^0: /, 'the code gives that volume up');
+wait_until { pipeline_field($relay, 'heirs', 'state') eq 'stopped' } 'the inherited pause';
+query($relay,  q(CALL kafka.resume('heirs')));
+query($source, 'INSERT INTO orders VALUES (5)');
+catch_up($relay);
+is(list_orders(), '1 2 3 5', 'the heir needs no second permission');
+
 # The notes of version 1.7 have no patterns, hidden names or address, so each difference needs a code.
 lose_container();
 query($source, q(UPDATE kafka_relay_heirs.message SET body = body #- '{note, rules}' #- '{note, address}';

@@ -137,6 +137,8 @@ relay_becomes($relay, $matters, 'the disk matters a third time');
 await_slot(change_row());
 like(query($source, "SET ROLE watcher; $at_source"), qr/^kafka_relay_wl\|t\|reserved\|\d+\|\d+$/,
 	"the runbook's query at the source shows a relay that runs");
+wait_until { query($source, q(SELECT count(*) FROM kafka_relay_wl.message
+	WHERE NOT body ? 'until' AND body @> '{"note": {"relies_on_disk": true}}')) } 'the note that the disk matters';
 lose_relay($relay, $source);
 like(query($source, "SET ROLE watcher; $at_source"), qr/^kafka_relay_wl\|f\|reserved\|\d+\|\d+$/,
 	"the runbook's query at the source shows a relay that is down");
@@ -145,6 +147,14 @@ change_row();
 $relay = new_relay('successor');
 create_relay($relay, 'wl', $source, $options);
 query($relay, $create);
+wait_until { pipeline_field($relay, 'wl', 'cause') eq 'needs_lost_disk' } 'the successor to ask';
+
+# A relay may be lost before it has written that note. The positions show the gap too.
+query($relay, q(UPDATE kafka.relay_lost_note SET note = note - 'relies_on_disk'));
+is( query($relay, q(SELECT array_agg(cause ORDER BY gap) FROM kafka.relay r, kafka.pipeline p,
+		generate_series(0, 1) gap, kafka.relay_check_heir(p, (r.adoption ->> 'confirmed')::pg_lsn - gap, true))),
+	'{NULL,needs_lost_disk}', 'without the note a successor asks only if Kafka ends before the slot');
+query($relay, pipeline_field($relay, 'wl', 'hint') =~ /for good, (SELECT .*)\./);
 catch_up($relay);
 
 # The automatic repair may have removed the warning from the view by now.

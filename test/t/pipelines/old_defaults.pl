@@ -4,13 +4,15 @@ use warnings;
 
 use IPC::Run ();
 use JSON::PP ();
+use KafkaLog ();
 use Manual qw(read_section);
 use Test::More;
 use TransactionalKafka;
 
 my $node = new_node('main');
 my $rows = '"children": false, "generated_columns": false, "set_replica_identity": false';
-my $all  = qq("compact_topics": false, $rows);
+my $file = qq("compact_topics": false, "toast": "by_topic", $rows);
+my $all  = qq("compression": "none", $file);
 my $old  = qq("follow": "table", "auto_repair": "off", "resend_history": true, $all);
 my ($reset) = read_section('../CHANGELOG', 'Take the new defaults') =~ /^```sql\n(.*?)^```/ms;
 
@@ -22,6 +24,8 @@ sub is_json
 }
 
 create_server($node);
+query($node, q(CREATE SERVER packed FOREIGN DATA WRAPPER transactional_kafka
+	OPTIONS ("bootstrap.servers" 'kafka.example:9092', "compression.codec" 'gzip')));
 
 # The subject, the given options and the earlier row or note; then the old defaults and the other resulting options
 foreach my $case (
@@ -36,7 +40,16 @@ foreach my $case (
 	[ 'a pipeline that deletes keys', 'stored', '{"auto_repair": "all"}', '{}',
 		$old =~ s/"auto_repair": "off"/"auto_delete": []/r, '"snapshot": "none", "auto_repair": "all"' ],
 	[ 'a successor that SQL creates', 'heir', '{}', '{}', $old ],
+	[ 'a pipeline whose server has a codec', 'stored', '{}', '{"server": "packed"}',
+		$old =~ s/"compression": "none", //r, '"snapshot": "none"' ],
 	[ 'a successor in a container', 'container', '{}', '{}', qq("auto_delete": [], $all) ],
+	[ 'a successor with a file, which has had lz4', 'container', '{}', '{"has_file": true, "nulls": []}',
+		qq("auto_delete": [], $file) ],
+	[ 'a successor whose file has taken the defaults away', 'container', '{}',
+		'{"has_file": true, "nulls": ["auto_repair", "follow", "snapshot", "compression.type"]}',
+		qq("auto_repair": "off", "follow": "table", $all), '"snapshot": "none"' ],
+	[ 'a successor of 2.0, where null has given the default', 'container', '{}',
+		'{"old_defaults": {}, "nulls": ["auto_repair", "snapshot"]}', '' ],
 	[ 'a successor that spells an old default out', 'container', '{"children": false}', '{}',
 		qq("auto_delete": [], $all) ],
 	[ "a successor of today's release", 'heir', '{}', '{"old_defaults": {}}', '' ],
@@ -60,6 +73,17 @@ foreach my $case (
 	is_json("SELECT to_jsonb(c) FROM kafka.convert_options('$subject', '$given', '$earlier') c",
 		qq({"old_defaults": {$kept}, "options": {$options}}), "the options of $name");
 }
+foreach my $case (
+	[ '1.8',                     '{}',                                     '{}' ],
+	[ '1.8 that 2.0 has run',    '{"old_defaults": {"auto_delete": []}}',  '{}' ],
+	[ '2.0',                     '{"old_defaults": {}}',                   '{"auto_repair": "off"}' ],
+	[ 'today', '{"old_defaults": {}, "of_takeover": {"compression": "zstd"}}', '{"compression": "zstd"}' ])
+{
+	my ($name, $note, $expected) = @$case;
+
+	is_json(qq(SELECT kafka.convert_translation('{"auto_repair": "off", "compression": "none"}', '$note')),
+		$expected, "the translation for the successor of a pipeline of $name");
+}
 is(query($node, <<'SQL'), "f|false\nt|", "only a relay's pipeline from before 1.8 keeps the defaults out of its keys");
 BEGIN;
 INSERT INTO kafka.relay (name, include) VALUES ('r', '.*');
@@ -68,7 +92,13 @@ SELECT has, options -> 'source_defaults' FROM unnest('{f, t}'::boolean[]) has,
 ROLLBACK;
 SQL
 
-query($node, 'CREATE TABLE orders (id int PRIMARY KEY); CREATE TABLE swapped (id int PRIMARY KEY)');
+query($node, <<'SQL');
+CREATE TABLE orders (id int PRIMARY KEY);
+CREATE TABLE swapped (id int PRIMARY KEY);
+CREATE TABLE notes (id int PRIMARY KEY, body text);
+ALTER TABLE notes ALTER body SET STORAGE EXTERNAL;
+CREATE TABLE pages (LIKE notes INCLUDING ALL);
+SQL
 create_pipeline($node, 'aged', tables => [qw(orders swapped)], options => { undeliverable => 'dead_letter' });
 IPC::Run::run([ 'pg_dump', $node->connstr('postgres') ], '>', \my $dump) or die 'pg_dump has failed';
 query($node, q(CALL kafka.drop_pipeline('aged', force => true)));
@@ -102,6 +132,22 @@ is_json($stored, $converted, 'a restore converts the pipeline of an earlier dump
 query($node, q(CALL kafka.resume('aged')), %in);
 query($node, 'DROP TABLE swapped; CREATE TABLE swapped (id int PRIMARY KEY)', %in);
 is(pipeline_field($node, 'aged', 'tables', %in), '{orders}', 'the restored pipeline follows no name');
+
+# Only a compacted topic gets the TOASTed value of an UPDATE, as from 1.8.
+query($node, <<'SQL', %in);
+SELECT kafka.add_table('aged', 'notes', '{"topic_partitions": 1}');
+SELECT kafka.add_table('aged', 'pages', '{"topic_config": {"cleanup.policy": "compact"}}');
+SQL
+foreach my $case ([ notes => '__debezium_unavailable_value' ], [ pages => 'a' x 5000 ])
+{
+	my ($table, $body) = @$case;
+
+	query($node, "INSERT INTO $table VALUES (1, repeat('a', 5000)); UPDATE $table SET id = 1", %in);
+	settle($node, 'aged', %in);
+	is((values_of('after.body', consume("aged.public.$table")))[1], $body, "the UPDATE of $table has the old form");
+}
+is(KafkaLog::list_codecs(broker(), 'aged.public.notes'), 'none', 'the restored pipeline does not compress');
+query($node, "SELECT kafka.remove_table('aged', '$_')", %in) foreach qw(notes pages);
 
 my $advice = q(SELECT state, found, hint FROM kafka.check('kafka', 'aged') WHERE item ~ '^(old defaults|option )');
 my $kept   = query($node, "SELECT jsonb '{$old}'");

@@ -319,7 +319,8 @@ subtest 'a lost relay of 1.5' => sub {
 	$create =~ s/\)$/, options => '{"adopt": true}')/;
 	run_script_hint($relay, $source, try_sql($relay, $create));
 	like(try_sql($relay, $create), qr/WARNING:  the lost relay has left no notes/, 'the call warns');
-	create_pipeline($relay, $name, options => \%options);
+	create_pipeline($relay, $name, options => \%options, settle => 0);
+	give_up_lost_disk();
 	catch_up($relay);
 	is(scalar(my @events = consume("$name.events")), $before + 1, "the slot's event is sent, and no older one");
 	is(query($relay, q(SELECT kind FROM kafka.warnings WHERE "table" = 'outbox'::regclass)), 'skipped',
@@ -377,6 +378,13 @@ sub adopt_with_new_binaries
 
 	$relay = new_relay("${name}_successor");
 	return unlike(try_sql($relay, $create), qr/ERROR|WARNING/, 'a relay of this version adopts the slot');
+}
+
+# Before 2.0 a relay without options has confirmed what its disk had.
+sub give_up_lost_disk
+{
+	wait_until { pipeline_field($relay, $name, 'cause') eq 'needs_lost_disk' } 'the successor to ask';
+	return query($relay, "SELECT kafka.forget_lost_pipeline('$name')");
 }
 
 sub call_as_administrator { return "CALL kafka.create_relay('$name', " . quote(address_of($source)) . ')'; }
@@ -450,8 +458,9 @@ sub keeps_old_defaults
 	is_deeply([ values_of('after.id', consume("$name.public.orders")) ], [ 1 .. 3 ], 'each row has come once');
 	is(query($relay, $list_old_defaults), $old_defaults, 'the relay has its old defaults');
 	is(query($relay, 'SELECT old_defaults, options @> old_defaults FROM kafka.pipeline'),
-		'{"follow": "table", "children": false, "auto_repair": "off", "compact_topics": false, '
-		  . '"resend_history": true, "generated_columns": false, "set_replica_identity": false}|t',
+		'{"toast": "by_topic", "follow": "table", "children": false, "auto_repair": "off", "compression": "none", '
+		  . '"compact_topics": false, "resend_history": true, "generated_columns": false, '
+		  . '"set_replica_identity": false}|t',
 		'the pipeline has its old defaults');
 	is_deeply([ fold_topic("$name.public.emptied") ], [ ['{"id":1}'] ], 'the key of the truncated table stays');
 	query($relay, $_) foreach query($relay, $list_hints) =~ /defaults: (.*)/g;
@@ -464,7 +473,9 @@ subtest 'a lost relay of 1.8 without options' => sub {
 
 	lose_relay($relay, $source);
 	query($source, 'INSERT INTO orders DEFAULT VALUES');
-	adopt_with_new_binaries($create);
+	$relay = new_relay("${name}_successor");
+	like(try_sql($relay, $create), qr/sends nothing yet, because the disk of the lost relay/, 'the successor waits');
+	give_up_lost_disk();
 	keeps_old_defaults();
 	$_->stop foreach $relay, $source;
 };
@@ -1035,7 +1046,12 @@ SQL
 
 	$container->choose_release();
 	$container->start;
-	$container->log_shows(qr/agree with the/, 'this version needs no permission for the same variables');
+	if (!$is_kept)
+	{
+		$container->log_shows(qr/the lost relay's volume may have changes/, 'the successor asks for the lost volume');
+		like($container->allow($container->run_script(['apply'])), qr/^0: /, 'the code gives that volume up');
+	}
+	$container->log_shows(qr/agree with the/, 'this version needs no other permission for the same variables');
 	await_new_source();
 	query($relay, "CALL kafka.resume('$name')") if $is_kept;
 	query($source, $insert);

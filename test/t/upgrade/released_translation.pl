@@ -61,6 +61,10 @@ sub read_defaults
 		  . "options ->> 'context_headers') FROM kafka.pipelines WHERE pipeline = '$name'");
 }
 
+my $list_choices = q(SELECT pipeline, options ->> 'auto_repair', options ->> 'compression'
+	FROM kafka.pipelines ORDER BY 1);
+my $choices      = "translated||\ntranslated_later|off|none";
+
 sub start_and_write
 {
 	my ($event) = @_;
@@ -100,15 +104,25 @@ query($relay, q(SELECT kafka.wait_for_snapshots(pipeline => 'translated_later'))
 query($source, 'INSERT INTO orders DEFAULT VALUES');
 catch_up($relay);
 
+# The first pipeline's note becomes one of 1.x, whose translation has left the repairs on and the codec to the file.
 $container->lose_volume;
+query($source, q(UPDATE kafka_relay_translated.message
+	SET body = body #- '{note, old_defaults}' #- '{note, of_takeover}'
+	WHERE body @> '{"note": {"is": "pipeline", "pipeline": "translated"}}'));
 write_connector('translated-early', $refused);
 start_and_write('in a successor');
+is(query($relay, $list_choices), $choices, 'in a successor: each pipeline keeps its repairs and its codec');
 is(read_defaults('translated_later'), 'drop avro', 'in a successor: the second pipeline has the defaults of 1.9');
 is(scalar(() = consume('translated-early.public.orders')), 5, 'each row is sent once');
 is_deeply(list_key_schemas('translated-early.public.orders'), ['translated-early.public.orders.Key'],
 	'the keys of the first pipeline keep their schema');
 is_deeply(list_key_schemas('translated-later.public.orders'), ['translated_later.public.orders.Key'],
 	'the keys of the second pipeline keep their adjusted schema');
+
+write_connector('translated-early', "# edited\n");
+$container->write_file("$file    debezium_version: 3.7\n$later");
+like($container->run_script(['apply']), qr/^0: /, 'an edited connector is translated again');
+is(query($relay, $list_choices), $choices, 'that translation changes neither the repairs nor the codec');
 
 $container->kill_all;
 $source->stop;
