@@ -19,8 +19,8 @@ my %others = (
 	],
 	'it changes no record' => [
 		qw(checkpoint_interval checkpoint_max_bytes checkpoint_max_records checkpoint_timeout compact_topics
-		  create_topics hosts max_concurrent_checkpoints retained_checkpoints standby_confirms tolerable_failed_checkpoints
-		  topic_config topic_partitions topic_replication_factor transaction_timeout)
+		  compression create_topics hosts max_concurrent_checkpoints retained_checkpoints standby_confirms
+		  tolerable_failed_checkpoints topic_config topic_partitions topic_replication_factor transaction_timeout)
 	],
 	'a relay refuses it' => [qw(origin)]);
 
