@@ -38,7 +38,7 @@ sub drop { my ($name) = @_; return query($node, "CALL kafka.drop_pipeline('$name
 create_server($node, broker => $proxy->address);
 query($node, join '', map { "CREATE TABLE $_ (id int PRIMARY KEY);" } @tables);
 
-create_topic('many.public.t12', { partitions => 3, 'segment.ms' => 600_000 }, $broker->address);
+create_topic('many.public.t12', { partitions => 3 }, $broker->address);
 $proxy->watch($create_topics, 'many.public.');
 unlike(create('many', '{"topic_partitions": 2, "topic_config": {"cleanup.policy": "compact"}}'),
 	qr/WARNING|ERROR/, 'a pipeline starts without a warning');

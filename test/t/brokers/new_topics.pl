@@ -8,6 +8,7 @@ use AutoRepair;
 use KafkaRequest ();
 use Kcat qw(kcat_write);
 use ManagedSource;
+use Outages qw(await_metadata);
 use TopicSettings qw(settings_of);
 use TransactionalKafka;
 
@@ -97,7 +98,7 @@ sub check_pipelines
 	return;
 }
 
-# A broker creates a topic for a consumer like create_topic() does: with one partition, and without settings.
+# A blank topic is like one that a broker creates for a consumer: it has no settings of its own.
 sub check_existing_topics
 {
 	my ($node) = @_;
@@ -106,10 +107,10 @@ sub check_existing_topics
 
 	query($node, "CREATE TABLE found_$_ (id int PRIMARY KEY, body text); INSERT INTO found_$_ SELECT generate_series(1, 30)")
 	  foreach qw(blank wide written emptied configured);
-	create_topic("nt_found.public.found_$_") foreach qw(blank wide emptied later);
-	create_topic('nt_found.public.found_written',    { partitions         => 2 });
+	create_topic("nt_found.public.found_$_", { blank => 1 }) foreach qw(blank wide emptied later);
+	create_topic('nt_found.public.found_written',    { blank => 1, partitions => 2 });
 	create_topic('nt_found.public.found_configured', { 'compression.type' => 'producer' });
-	create_topic($_) foreach 'nt_found.events', 'nt_manual.public.found_blank';
+	create_topic($_, { blank => 1 }) foreach 'nt_found.events', 'nt_manual.public.found_blank';
 	kcat_write(broker(), 'nt_found.public.found_written', "old\n", '-p', 1);
 	kcat_write(broker(), 'nt_found.public.found_emptied', "old\n");
 	KafkaRequest::empty_partition(broker(), 'nt_found.public.found_emptied') == 0 or die 'the topic is not emptied';
@@ -132,6 +133,14 @@ sub check_existing_topics
 	is($describe->('nt_found.events'), "$PASSES 8388608", 'a topic of events gets only the size');
 	is(query($node, q(SELECT kind, reason FROM kafka.warnings WHERE pipeline = 'nt_found' AND kind <> 'replaced')), '',
 		'the new settings cause no warning');
+
+	query($node, q(CALL kafka.pause('nt_found')));
+	KafkaRequest::delete_topic(broker(), 'nt_found.public.found_blank') == 0 or die 'the topic is not deleted';
+	wait_until { !KafkaRequest::make_topic(broker(), 'nt_found.public.found_blank', 1, blank => 1) } 'the new topic';
+	await_metadata(broker());
+	query($node, q(CALL kafka.resume('nt_found')));
+	consume_until('nt_found.public.found_blank', 30);
+	is($describe->('nt_found.public.found_blank'), "$KEPT 8388608", 'a deleted topic that returns blank counts as new again');
 	query($node, q(CALL kafka.drop_pipeline('nt_found', force => true)));
 
 	create_topic('nt_manual.progress', { 'cleanup.policy' => 'compact' });

@@ -106,9 +106,13 @@ sub delete_topic
 	return unpack 'x4 x4 n/x s>', call($broker, 20, 1, pack('l> n/a* l>', 1, $topic, 10000));
 }
 
+# A pipeline would alter a topic without any setting, so the topic gets one. With "blank => 1" it gets none, like a topic
+# that a broker creates for a consumer.
 sub make_topic
 {
 	my ($broker, $topic, $partitions, %config) = @_;
+
+	%config = ('cleanup.policy' => 'delete') unless delete $config{blank} || %config;
 	my $settings = pack 'l> (n/a*)*', scalar keys %config, %config;
 
 	return unpack 'x4 x4 n/x s>', call($broker, 19, 2, pack('l> n/a* l>s>l> a* l>c', 1, $topic, $partitions, 1, 0, $settings, 60000, 0));

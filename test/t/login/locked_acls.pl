@@ -271,7 +271,7 @@ is(query($node, q(SELECT string_agg(number::text, ' ' ORDER BY commit_lsn) FROM 
 my %rights = (neither => [], create => ['Create'], alter => ['AlterConfigs'], both => [qw(Create AlterConfigs)]);
 foreach my $name (sort keys %rights)
 {
-	create_topic("blank.$name", undef, $address);
+	create_topic("blank.$name", { blank => 1 }, $address);
 	$locked->grant('User:shop', topic => "blank.$name", $_) foreach qw(Write DescribeConfigs), @{ $rights{$name} };
 	query($node, "SELECT kafka.produce('blank.$name', 'first')");
 	is(query($node, q(SELECT kafka.wait_for(timeout => '5min'))), 't', "the record for blank.$name is sent");
