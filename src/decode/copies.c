@@ -26,6 +26,7 @@ static List *tables = NIL;
 static int64 lists = 0;			/* "tables" was replaced so often */
 static int	first_open = 0;		/* the tables before this one are done */
 static TkCopiedTable *supplied = NULL;	/* its rows are being decoded */
+static TkCopiedTable *partition = NULL; /* likewise, in the turn of its outbox */
 static HTAB *pending = NULL;	/* NULL: there is none */
 static List *repeated = NIL;	/* OIDs of tables whose copy has to begin again, which the catalog doesn't know
 								 * yet */
@@ -143,10 +144,16 @@ tk_copies_end_supply(void)
 	supplied = NULL;
 }
 
+void
+tk_copies_set_partition(TkCopiedTable *table)
+{
+	partition = table;
+}
+
 TkCopiedTable *
 tk_copies_in_work(void)
 {
-	return supplied != NULL ? supplied : tk_copies_current();
+	return supplied != NULL ? supplied : partition != NULL ? partition : tk_copies_current();
 }
 
 bool
@@ -155,15 +162,16 @@ tk_copies_is_supplying(void)
 	return supplied != NULL;
 }
 
-bool
-tk_copies_has_others(const TkCopiedTable *table)
+List *
+tk_copies_list_open(void)
 {
-	ListCell   *lc;
+	return tk_copies_current() != NULL ? list_copy_tail(tables, first_open) : NIL;
+}
 
-	for_each_from(lc, tables, first_open)
-		if (lfirst(lc) != table && !is_done((TkCopiedTable *) lfirst(lc)))
-		return true;
-	return false;
+bool
+tk_copies_has_later(int64 number)
+{
+	return tables != NIL && ((const TkCopiedTable *) llast(tables))->number > number;
 }
 
 bool

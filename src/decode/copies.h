@@ -18,6 +18,7 @@ typedef struct TkCopiedTable
 	int64		number;			/* tables are copied in this order */
 	Oid			relid;
 	char	   *name;			/* for messages */
+	Oid			outbox;			/* the outbox that it is, or whose partition it is; Invalid: none */
 	Oid			filenode;		/* the set belongs to this file of the table */
 	TkSnapshotSet set;			/* the transactions whose rows are copied */
 	uint64		last_row;		/* see TkSnapshotBounds */
@@ -50,8 +51,14 @@ extern void tk_copies_end_supply(void);
 extern TkCopiedTable *tk_copies_in_work(void);
 extern bool tk_copies_is_supplying(void);
 
-/* Are there other tables to be copied? */
-extern bool tk_copies_has_others(const TkCopiedTable *table);
+/* An outbox's partitions are read in the turn of the first one.  This names the one in work, or with NULL none. */
+extern void tk_copies_set_partition(TkCopiedTable *table);
+
+/* Returns a new list of the table whose turn it is, and of all later ones. */
+extern List *tk_copies_list_open(void);
+
+/* Are there tables to be copied after the snapshot with this number? */
+extern bool tk_copies_has_later(int64 number);
 
 /* The table's copy is to begin: its rows count as still to be copied until the list is replaced. */
 extern void tk_copies_await(Oid relid);

@@ -286,10 +286,7 @@ extend_batch(SentOutbox *outbox, const TkTuples *tuples)
 	if (tuples->is_supplied)
 		batch->commit_lsn = tuples->lsn + 1;
 	else if (tuples->id.op == 'r')
-	{
-		batch->copied.number = tk_copies_current()->number;
-		batch->copied.block = TK_BLOCK_OF(&tuples->id);
-	}
+		batch->copied = tk_current_checkpoint->copied;
 	else
 		batch->commit_lsn = tuples->id.commit_lsn;
 }

@@ -18,7 +18,7 @@ typedef struct TkEventBatch
 	Oid			relid;
 	int64		checkpoint;
 	XLogRecPtr	commit_lsn;		/* of the last one that the stream has sent; Invalid: none */
-	TkCopied	copied;			/* the block of the last one that the snapshot has sent; number 0: none */
+	TkCopied	copied;			/* the snapshot's position before its last one; number 0: none */
 	StringInfoData hashes;
 } TkEventBatch;
 

@@ -147,9 +147,15 @@ tk_next_snapshot_number(int64_t copied, int64_t stored)
 
 /* Kafka has only one position, so a table of which it has some rows keeps its place. */
 bool
+tk_is_amid_events(int64_t number, const TkCopied *copied)
+{
+	return copied->block > 0 && number <= (int64_t) copied->events.last;
+}
+
+bool
 tk_may_postpone_snapshot(int64_t number, const TkCopied *copied)
 {
-	return copied->number != number || copied->block == 0;
+	return (copied->number != number || copied->block == 0) && !tk_is_amid_events(number, copied);
 }
 
 const char *

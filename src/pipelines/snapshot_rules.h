@@ -110,6 +110,9 @@ extern bool tk_is_snapshot_waiting(const TkSnapshot *snapshot);
  */
 extern int64_t tk_next_snapshot_number(int64_t copied, int64_t stored);
 
+/* Is this unfinished snapshot one of an outbox whose events have begun, when the open checkpoint is at that position? */
+extern bool tk_is_amid_events(int64_t number, const TkCopied *copied);
+
 /* May the snapshot with this number give way to later ones, when the open checkpoint is at that position? */
 extern bool tk_may_postpone_snapshot(int64_t number, const TkCopied *copied);
 

@@ -168,10 +168,13 @@ tk_prepare_requested(const List *relids, XLogRecPtr position)
 	}
 }
 
+/* The number of an outbox's dropped partition isn't free either, because the position among its events holds for that. */
 int64
 tk_find_snapshot_number(void)
 {
-	return tk_next_snapshot_number(tk_current_checkpoint->copied.number,
+	const TkCopied *copied = &tk_current_checkpoint->copied;
+
+	return tk_next_snapshot_number(Max(copied->number, (int64) copied->events.last),
 								   tk_last_snapshot_number(tk_pipeline->definition));
 }
 
@@ -207,6 +210,44 @@ tk_list_outboxes(void)
 	return tk_oids_not_in_set(tables, tk_without_outboxes(tk_pipeline->definition, tables));
 }
 
+/* The highest table counts, so that all partitions have the same. */
+Oid
+tk_find_outbox(Oid relid)
+{
+	const TkTableEntry *entry = tk_find_table_entry(tk_pipeline->tables, relid);
+	ListCell   *lc;
+
+	foreach(lc, tk_parents_of(relid))
+	{
+		Oid			outbox = tk_find_outbox(lfirst_oid(lc));
+
+		if (OidIsValid(outbox))
+			return outbox;
+	}
+	return entry != NULL && entry->outbox ? relid : InvalidOid;
+}
+
+/* Returns these snapshots (TkSnapshot) so that those of each outbox are adjacent, because they are read together. */
+static List *
+group_by_outbox(const List *snapshots)
+{
+	List	   *outboxes = NIL;
+	List	   *grouped = NIL;
+	const ListCell *lc;
+
+	foreach(lc, snapshots)
+		outboxes = lappend_oid(outboxes, tk_find_outbox(((const TkSnapshot *) lfirst(lc))->table));
+	foreach(lc, tk_make_oid_set(list_copy(outboxes)))
+	{
+		for (int i = 0; i < list_length(snapshots); i++)
+		{
+			if (list_nth_oid(outboxes, i) == lfirst_oid(lc))
+				grouped = lappend(grouped, list_nth(snapshots, i));
+		}
+	}
+	return grouped;
+}
+
 /*
  * Returns the unfinished snapshots in the order in which they begin.  Those of outboxes come first, because an event is
  * lost if the outbox's clean-up deletes its row before the snapshot gets there.
@@ -225,7 +266,7 @@ list_outboxes_first(void)
 
 		*part = lappend(*part, lfirst(lc));
 	}
-	return list_concat(first, others);
+	return list_concat(group_by_outbox(first), others);
 }
 
 void
@@ -265,14 +306,15 @@ tk_begin_before_gate(const List *outboxes)
 {
 	int64		first = tk_find_snapshot_number();
 	int64		number = first;
+	List	   *snapshots = NIL;
 	const ListCell *lc;
 
 	foreach(lc, outboxes)
+		snapshots = lappend(snapshots, tk_load_snapshot(tk_pipeline->definition, lfirst_oid(lc)));
+	foreach(lc, group_by_outbox(snapshots))
 	{
-		TkSnapshot *snapshot = tk_load_snapshot(tk_pipeline->definition, lfirst_oid(lc));
-
-		if (snapshot->repetition == TK_REPEAT_NONE)
-			begin_snapshot(snapshot, &number);
+		if (((TkSnapshot *) lfirst(lc))->repetition == TK_REPEAT_NONE)
+			begin_snapshot(lfirst(lc), &number);
 	}
 	if (number > first)
 		postpone_tables(number);

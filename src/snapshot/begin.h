@@ -37,6 +37,9 @@ extern void tk_begin_before_gate(const List *outboxes);
 /* Returns the set of tables and partitions whose rows are events.  Needs a transaction, but not the lock. */
 extern List *tk_list_outboxes(void);
 
+/* Returns the outbox to which a table of that set belongs. */
+extern Oid	tk_find_outbox(Oid relid);
+
 /* Remembers which of these (TkSnapshot) are waiting, so that the next two functions needn't read the catalog. */
 extern void tk_note_waiting_snapshots(const List *snapshots);
 extern bool tk_has_waiting_snapshots(void);

@@ -43,6 +43,7 @@
 #include "snapshot/chunk.h"
 #include "snapshot/positions.h"
 #include "tables/children.h"
+#include "tables/snapshot_request.h"
 
 /*
  * A chunk takes so long.  A commit that comes meanwhile waits for its end, and for its rows to be acknowledged.  So it
@@ -237,6 +238,28 @@ tk_check_chunk_file(Relation rel, Oid filenode)
 	if (rel->rd_rel->relfilenode != filenode)
 		return TK_CHUNK_REWRITTEN;
 	return tk_is_supplied(RelationGetRelid(rel)) ? TK_CHUNK_SUPPLIED : TK_CHUNK_OK;
+}
+
+bool
+tk_must_table_await_relay(Oid relid)
+{
+	return tk_awaits_older_events(tk_pipeline->definition, relid) ||
+		tk_must_snapshot_await_relay(tk_pipeline->definition->pipeline_id, relid);
+}
+
+TkChunkResult
+tk_check_copied_table(const TkCopiedTable *table, Relation rel)
+{
+	TkChunkResult result = tk_check_chunk_file(rel, table->filenode);
+
+	if (tk_is_supplied(table->relid))
+		return result;
+	if (tk_must_table_await_relay(table->relid))
+		return TK_CHUNK_IN_RANGES;
+	if (result == TK_CHUNK_OK &&
+		tk_snapshot_set_has_expired(&table->set, U64FromFullTransactionId(ReadNextFullTransactionId())))
+		return TK_CHUNK_REWRITTEN;
+	return result;
 }
 
 /* ----------------------------------------------------------------

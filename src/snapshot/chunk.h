@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "base/change_id.h"
+#include "decode/copies.h"
 #include "registry/registry.h"
 #include "snapshot/block.h"
 
@@ -33,6 +34,9 @@ typedef enum TkChunkResult
 	TK_CHUNK_UNSEEN				/* a commit that was sent is not in the commit log yet */
 } TkChunkResult;
 
+/* The most tables of a chunk: their locks take room that all sessions share. */
+#define TK_CHUNK_TABLES 64
+
 /* Such a commit is looked for again after so long. */
 #define TK_UNSEEN_MS 2
 
@@ -56,6 +60,12 @@ extern TkChunkResult tk_open_chunk_table(Oid relid, Relation *rel);
 
 /* Tells whether the table has rows to read, and has them in this file. */
 extern TkChunkResult tk_check_chunk_file(Relation rel, Oid filenode);
+
+/* Tells whether the table's snapshot can go on. */
+extern TkChunkResult tk_check_copied_table(const TkCopiedTable *table, Relation rel);
+
+/* Is the table a stored copy whose snapshot must wait until the relay has filled or checked it? */
+extern bool tk_must_table_await_relay(Oid relid);
 
 /* Sends those rows of the block with this id that exist and are wanted, and returns their number. */
 typedef bool (*TkWantsRow) (HeapTuple row, void *arg);

@@ -20,10 +20,11 @@
  *
  *	  How far the copy is stands in the checkpoint's progress record, so Kafka has
  *	  the rows and the position, or neither.
+ *
+ * A table is read in the order of its blocks, and an outbox in that of its events (events.c).
  */
 #include "postgres.h"
 
-#include "access/transam.h"
 #include "utils/rel.h"
 #include "utils/timestamp.h"
 
@@ -33,25 +34,21 @@
 #include "decode/copies.h"
 #include "decode/wal_source.h"
 #include "emit/waiting.h"
-#include "own_catalog/relay_copies.h"
+#include "pipelines/snapshot_rules.h"
 #include "pipelines/supplied.h"
 #include "protocol/append.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
-#include "protocol/snapshot_set.h"
 #include "registry/read_rate.h"
 #include "registry/registry.h"
 #include "snapshot/chunk.h"
 #include "snapshot/ends.h"
+#include "snapshot/events.h"
 #include "snapshot/positions.h"
 #include "snapshot/scan.h"
 #include "snapshot/scheduler.h"
 #include "snapshot/xids.h"
 #include "tables/leaves.h"
-#include "tables/snapshot_request.h"
-
-/* The most tables of a chunk: their locks take room that all sessions share. */
-#define CHUNK_TABLES 64
 
 /* A table that is locked is tried again after so long. */
 #define LOCKED_MS 100
@@ -60,39 +57,6 @@
  * One chunk
  * ----------------------------------------------------------------
  */
-
-/* Tells whether the table's snapshot can go on. */
-static TkChunkResult
-check_table(const TkCopiedTable *table, Relation rel)
-{
-	TkChunkResult result = tk_check_chunk_file(rel, table->filenode);
-
-	if (tk_is_supplied(table->relid))
-		return result;
-	if (tk_awaits_older_events(tk_pipeline->definition, table->relid) ||
-		tk_must_snapshot_await_relay(tk_pipeline->definition->pipeline_id, table->relid))
-		return TK_CHUNK_IN_RANGES;
-	if (result == TK_CHUNK_OK &&
-		tk_snapshot_set_has_expired(&table->set, U64FromFullTransactionId(ReadNextFullTransactionId())))
-		return TK_CHUNK_REWRITTEN;
-	return result;
-}
-
-typedef struct CopiedBlock
-{
-	TkCopiedTable *table;
-	uint64		next;			/* the server's next transaction id after the block was read; 0: not known yet */
-} CopiedBlock;
-
-static bool
-is_copied(HeapTuple row, void *arg)
-{
-	CopiedBlock *block = (CopiedBlock *) arg;
-
-	if (block->next == 0)
-		block->next = U64FromFullTransactionId(ReadNextFullTransactionId());
-	return tk_is_snapshot_row(block->table, row, block->next);
-}
 
 /* Shows how far the copy of the table is.  blocks: 0 if that isn't known yet, because it is locked. */
 static void
@@ -132,15 +96,21 @@ next_block(const TkCopiedTable *table)
 {
 	const TkCopied *copied = &tk_current_checkpoint->copied;
 
-	return copied->number == table->number ? (BlockNumber) copied->block : 0;
+	return copied->number == table->number && copied->events.last == 0 ? (BlockNumber) copied->block : 0;
 }
 
-/* The next table's turn; the position is in Kafka with the checkpoint that is open, or comes next. */
+/*
+ * The next table's turn; the position is in Kafka with the checkpoint that is open, or comes next.  The later partitions
+ * of an outbox keep their position among its events.
+ */
 static void
 pass_table(TkCopiedTable *table, XLogRecPtr horizon)
 {
-	TkCopied	copied = {.number = table->number + 1};
+	TkCopied	copied = {0};
 
+	if (tk_is_amid_events(table->number + 1, &tk_current_checkpoint->copied))
+		copied = tk_current_checkpoint->copied;
+	copied.number = table->number + 1;
 	pg_atomic_write_u32(&tk_pipeline->entry->copied_table, 0);
 	tk_append_copied(&copied, horizon);
 	table->horizon = horizon;
@@ -167,26 +137,51 @@ copy_blocks(TkCopiedTable *table, Relation rel, TkChunk *chunk)
 {
 	BlockNumber block = next_block(table);
 	BlockNumber end = RelationGetNumberOfBlocks(rel);
-	TkCopied	copied = {0};
+	TkCopied	copied = {.number = table->number,.block = block};
 
+	tk_append_copied(&copied, InvalidXLogRecPtr);	/* decode/sent_events.c notes this position */
 	tk_begin_positions(table->number, chunk->position);
 	report_beginning(table, block, end);
 	report_progress(table, block, end);
 	while (block < end)
 	{
 		TkChangeId	id = tk_snapshot_row_id(table->number, block, InvalidOffsetNumber, InvalidTransactionId);
-		CopiedBlock wanted = {table, 0};
+		TkCopiedBlock wanted = {table, 0};
 
-		table->rows += tk_send_block(chunk, rel, id, is_copied, &wanted);
+		table->rows += tk_send_block(chunk, rel, id, tk_is_copied_row, &wanted);
 		block++;
 		if (tk_is_chunk_over(chunk))
 			break;
 	}
 	report_progress(table, block, end);
-	copied.number = table->number;
 	copied.block = block;
 	tk_append_copied(&copied, tk_wal_end());
 	return block >= end;
+}
+
+/* Reads a chunk of an outbox.  After its last event the snapshots of all partitions end together. */
+static TkChunkResult
+copy_events(TkChunk *chunk, Relation rel, void *arg)
+{
+	TkEventsStep *step = arg;
+	TkCopiedTable *first = step->table;
+	TkChunkResult result = tk_check_copied_table(first, rel);
+	ListCell   *lc;
+
+	if (result == TK_CHUNK_OK)
+		result = tk_send_events(chunk, rel, step);
+	if (step->phase < TK_EVENTS_SORTING)
+		return result;
+	report_beginning(first, 0, step->blocks);
+	report_progress(first, step->blocks_done, step->blocks);
+	if (step->phase != TK_EVENTS_SENT)
+		return result;
+	foreach(lc, tk_copies_list_open())
+	{
+		if (((TkCopiedTable *) lfirst(lc))->number <= step->last)
+			leave_table(lfirst(lc), tk_current_checkpoint->horizon, false);
+	}
+	return result;
 }
 
 /* Copies blocks of a table, and of those that come next if it is small. */
@@ -194,7 +189,7 @@ static TkChunkResult
 copy_tables(TkChunk *chunk, Relation rel, void *first)
 {
 	TkCopiedTable *table = (TkCopiedTable *) first;
-	TkChunkResult result = check_table(table, rel);
+	TkChunkResult result = tk_check_copied_table(table, rel);
 	int			tables = 0;
 
 	if (result != TK_CHUNK_OK)
@@ -205,8 +200,8 @@ copy_tables(TkChunk *chunk, Relation rel, void *first)
 			tk_check_snapshot_of_chunk(table->relid);
 		leave_table(table, tk_current_checkpoint->horizon, false);
 		table = tk_copies_current();
-		if (table == NULL || ++tables >= CHUNK_TABLES || tk_is_chunk_over(chunk) ||
-			tk_open_chunk_table(table->relid, &rel) != TK_CHUNK_OK || check_table(table, rel) != TK_CHUNK_OK)
+		if (table == NULL || ++tables >= TK_CHUNK_TABLES || tk_is_chunk_over(chunk) || tk_has_ordered_events(table) ||
+			tk_open_chunk_table(table->relid, &rel) != TK_CHUNK_OK || tk_check_copied_table(table, rel) != TK_CHUNK_OK)
 			break;
 	}
 	return TK_CHUNK_OK;
@@ -272,7 +267,7 @@ follow_supply(TkCopiedTable *table, long *timeout)
 	report_wait(supply.is_stalled ? TK_COPY_WAITS_RELAY :
 				tk_await_read_rate() > 0 ? TK_COPY_WAITS_RATE : TK_COPY_WAITS_NOT);
 	if (supply.is_stalled)
-		tk_snapshot_postpone(table);
+		tk_snapshot_postpone(table, table->number);
 	else if (!supply.has_begun)
 		tk_supply_wanted_hook();
 	return false;
@@ -284,7 +279,9 @@ tk_scan_current_table(long *timeout)
 	TkCopiedTable *table = tk_copies_current();
 	TkCopyWait	wait;
 	TkChunkResult result;
+	TkEventsStep step = {.table = table};
 
+	tk_forget_passed_events(table);
 	if (table == NULL || table->repeat)
 		return false;
 	if (tk_has_later_snapshot(table->relid))
@@ -303,11 +300,18 @@ tk_scan_current_table(long *timeout)
 		report_pause(table, wait);
 	if (wait != TK_COPY_WAITS_NOT)
 		return false;
-	result = tk_read_chunk(table->relid, copy_tables, table);
+	result = tk_has_ordered_events(table) ? tk_read_chunk(table->relid, copy_events, &step) :
+		tk_read_chunk(table->relid, copy_tables, table);
 	switch (result)
 	{
 		case TK_CHUNK_OK:
-			TK_FAILPOINT(SNAPSHOT_CHUNK);
+			if (step.phase == TK_EVENTS_SCATTERED && !tk_snapshot_gather(tk_list_scattered_partitions()))
+			{
+				*timeout = Min(*timeout, LOCKED_MS);
+				return false;
+			}
+			if (step.phase != TK_EVENTS_SCATTERED && step.phase != TK_EVENTS_SORTING)
+				TK_FAILPOINT(SNAPSHOT_CHUNK);
 			break;
 		case TK_CHUNK_SUPPLIED:
 			table->is_supplied = true;
@@ -316,7 +320,7 @@ tk_scan_current_table(long *timeout)
 			leave_table(table, tk_wal_end(), true); /* a failover may take back who has dropped it */
 			break;
 		case TK_CHUNK_REWRITTEN:
-			if (tk_snapshot_begin_again(table))
+			if (tk_snapshot_begin_again(step.table))
 				break;
 			*timeout = Min(*timeout, LOCKED_MS);
 			return false;
@@ -324,7 +328,7 @@ tk_scan_current_table(long *timeout)
 		case TK_CHUNK_IN_RANGES:
 			report_progress(table, next_block(table), 0);
 			report_wait(result == TK_CHUNK_LOCKED ? TK_COPY_WAITS_LOCK : TK_COPY_WAITS_RELAY);
-			tk_snapshot_postpone(table);
+			tk_snapshot_postpone(table, Max(table->number, step.last));
 			*timeout = Min(*timeout, LOCKED_MS);
 			return false;
 		case TK_CHUNK_UNSEEN:

@@ -99,8 +99,9 @@ lock_definition(void)
 	return false;
 }
 
+/* Returns a snapshot that has begun, as the scan needs it.  outboxes: the set of tk_list_outboxes(). */
 static TkCopiedTable *
-describe_snapshot(const TkSnapshot *snapshot)
+describe_snapshot(const TkSnapshot *snapshot, const List *outboxes)
 {
 	const char *name = tk_qualified_name(snapshot->table);
 	TkCopiedTable *table = MemoryContextAllocZero(context, sizeof(TkCopiedTable));
@@ -108,6 +109,7 @@ describe_snapshot(const TkSnapshot *snapshot)
 	table->number = snapshot->number;
 	table->relid = snapshot->table;
 	table->name = MemoryContextStrdup(context, name);
+	table->outbox = tk_oid_set_has(outboxes, snapshot->table) ? tk_find_outbox(snapshot->table) : InvalidOid;
 	table->filenode = snapshot->bounds.file;
 	table->last_row = (uint64) snapshot->bounds.last_row;
 	table->overlaps_stream = snapshot->repetition != TK_REPEAT_NONE && snapshot->repetition != TK_REPEAT_RESYNC;
@@ -142,18 +144,20 @@ load_tables(void)
 	const TkDefinition *d = tk_pipeline->definition;
 	List	   *awaited = tk_list_announced();
 	List	   *snapshots;
+	List	   *outboxes;
 	List	   *tables = NIL;
 	ListCell   *lc;
 
 	awaited = list_concat(awaited, tk_locked_request_tables(d));
 	snapshots = tk_load_unfinished_snapshots(d);
+	outboxes = snapshots != NIL ? tk_list_outboxes() : NIL;
 	foreach(lc, snapshots)
 	{
 		const TkSnapshot *snapshot = (const TkSnapshot *) lfirst(lc);
 
 		if (snapshot->state == TK_SNAPSHOT_COPYING)
 		{
-			TkCopiedTable *table = describe_snapshot(snapshot);
+			TkCopiedTable *table = describe_snapshot(snapshot, outboxes);
 			MemoryContext caller = MemoryContextSwitchTo(context);
 
 			tables = lappend(tables, table);
@@ -503,12 +507,34 @@ tk_snapshot_begin_again(const TkCopiedTable *table)
 	return locked;
 }
 
+bool
+tk_snapshot_gather(const List *relids)
+{
+	const TkDefinition *d = tk_pipeline->definition;
+	bool		locked;
+
+	if (tk_now_us() < definition_free_us)
+		return false;
+	tk_transaction_begin();
+	locked = lock_definition();
+	if (locked)
+	{
+		TkSnapshotEvent event = {.kind = TK_ON_POSTPONE,.number = tk_find_snapshot_number()};
+
+		for (int i = 0; i < list_length(relids); i++, event.number++)
+			(void) tk_change_snapshot(d, tk_load_snapshot(d, list_nth_oid(relids, i)), &event);
+		load_tables();
+	}
+	commit_transaction();
+	return locked;
+}
+
 void
-tk_snapshot_postpone(const TkCopiedTable *table)
+tk_snapshot_postpone(const TkCopiedTable *table, int64 last)
 {
 	static int64 number = 0;
 	static int64 since_us;
-	const TkDefinition *d = tk_pipeline->definition;
+	List	   *alone;
 
 	if (number != table->number)
 	{
@@ -516,18 +542,11 @@ tk_snapshot_postpone(const TkCopiedTable *table)
 		since_us = tk_now_us();
 	}
 	if (tk_now_us() - since_us < LOCK_PATIENCE_US ||
-		!tk_may_postpone_snapshot(number, &tk_current_checkpoint->copied) ||
-		!tk_copies_has_others(table) || tk_now_us() < definition_free_us)
+		!tk_may_postpone_snapshot(number, &tk_current_checkpoint->copied) || !tk_copies_has_later(last))
 		return;
-	tk_transaction_begin();
-	if (lock_definition())
-	{
-		TkSnapshotEvent event = {.kind = TK_ON_POSTPONE,.number = tk_find_snapshot_number()};
-
-		(void) tk_change_snapshot(d, tk_load_snapshot(d, table->relid), &event);
-		load_tables();
-	}
-	commit_transaction();
+	alone = list_make1_oid(table->relid);
+	(void) tk_snapshot_gather(alone);
+	list_free(alone);
 }
 
 bool

@@ -61,8 +61,14 @@ extern void tk_snapshot_finished(const TkCopiedTable *table);
 /* The copy of the table begins again, behind the others.  False: it has to be tried again. */
 extern bool tk_snapshot_begin_again(const TkCopiedTable *table);
 
-/* Somebody has locked the table.  If that lasts, the tables behind it come first. */
-extern void tk_snapshot_postpone(const TkCopiedTable *table);
+/*
+ * Somebody has locked the table, or one that is read together with it.  If that lasts, the tables after the snapshot with
+ * the number "last" come first.
+ */
+extern void tk_snapshot_postpone(const TkCopiedTable *table, int64 last);
+
+/* Gives adjacent numbers to the snapshots of these tables, which have sent no row.  False: it has to be tried again. */
+extern bool tk_snapshot_gather(const List *relids);
 
 /* A relay can't supply the table's rows, and has warned of that.  False: it has to be tried again. */
 extern bool tk_snapshot_cancel(const TkCopiedTable *table);

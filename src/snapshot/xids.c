@@ -234,16 +234,20 @@ tk_unite_sets(const char *first, const char *second)
 }
 
 bool
-tk_is_snapshot_row(TkCopiedTable *table, HeapTuple row, uint64 next)
+tk_is_copied_row(HeapTuple row, void *block)
 {
+	TkCopiedBlock *its = block;
+	TkCopiedTable *table = its->table;
 	TransactionId xmin = HeapTupleHeaderGetRawXmin(row->t_data);
 
+	if (its->next == 0)
+		its->next = U64FromFullTransactionId(ReadNextFullTransactionId());
 	if ((uint64) TK_ROW_PLACE(ItemPointerGetBlockNumber(&row->t_self), ItemPointerGetOffsetNumber(&row->t_self)) >
 		table->last_row)
 		return false;
-	if (tk_snapshot_set_has(&table->set, xmin, false, next))
+	if (tk_snapshot_set_has(&table->set, xmin, false, its->next))
 		return true;
-	if (!tk_snapshot_set_has(&table->set, xmin, HeapTupleHeaderXminFrozen(row->t_data), next))
+	if (!tk_snapshot_set_has(&table->set, xmin, HeapTupleHeaderXminFrozen(row->t_data), its->next))
 		return false;
 	if (!table->doubted)
 		tk_count_repetition(table->name, "frozen rows");

@@ -36,7 +36,14 @@ extern void tk_parse_set(const char *text, TkSnapshotSet *set);
 /* Returns the set that has the transactions of both. */
 extern char *tk_unite_sets(const char *first, const char *second);
 
-/* Does the table's snapshot send this row, and not the stream?  next: the server's next transaction id. */
-extern bool tk_is_snapshot_row(TkCopiedTable *table, HeapTuple row, uint64 next);
+/* A block that a snapshot reads */
+typedef struct TkCopiedBlock
+{
+	TkCopiedTable *table;
+	uint64		next;			/* the server's next transaction id after the block was read; 0: not known yet */
+} TkCopiedBlock;
+
+/* Does the snapshot send this row of a TkCopiedBlock, and not the stream? */
+extern bool tk_is_copied_row(HeapTuple row, void *block);
 
 #endif							/* TK_SNAPSHOT_XIDS_H */

@@ -31,18 +31,17 @@ can_have_default(const TkColumn *column, Form_pg_attribute attribute)
 		(column->type.kind != TK_KIND_TEXT || type == TEXTOID || type == VARCHAROID || type == BPCHAROID);
 }
 
-/* Returns the column's DEFAULT as SQL in UTF-8; NULL: it has none. */
-static char *
-print_default(const TkColumn *column, TupleDesc descriptor)
+char *
+tk_print_default(TupleDesc descriptor, int number)
 {
-	if (descriptor->constr == NULL || TupleDescAttr(descriptor, column->number - 1)->attgenerated)
+	if (descriptor->constr == NULL || TupleDescAttr(descriptor, number - 1)->attgenerated)
 		return NULL;
 	for (int i = 0; i < descriptor->constr->num_defval; i++)
 	{
 		const AttrDefault *stored = &descriptor->constr->defval[i];
 
 		/* It refers to no column, so no table is named, and none is locked. */
-		if (stored->adnum == column->number)
+		if (stored->adnum == number)
 			return tk_copy_name(TextDatumGetCString(DirectFunctionCall2(pg_get_expr, CStringGetTextDatum(stored->adbin),
 																		ObjectIdGetDatum(InvalidOid))));
 	}
@@ -124,7 +123,7 @@ tk_apply_value_modes(TkRelation *relation, TupleDesc descriptor, const TkPipelin
 
 		tk_choose_form(&column->type, &options->modes);
 		wants_default = options->modes.defaults != TK_DEFAULTS_NONE && can_have_default(column, attribute);
-		expression = wants_default || wants_type ? print_default(column, descriptor) : NULL;
+		expression = wants_default || wants_type ? tk_print_default(descriptor, column->number) : NULL;
 		relayed = unwrap_default(expression);
 		if (wants_default && expression != NULL)
 			set_default(column, parse_default(column, expression), relayed, options);

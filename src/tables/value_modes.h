@@ -21,6 +21,9 @@
  */
 extern List *tk_apply_value_modes(TkRelation *relation, TupleDesc descriptor, const TkPipelineOptions *options);
 
+/* Returns the DEFAULT of the column with this number as SQL in UTF-8; NULL: it has none. */
+extern char *tk_print_default(TupleDesc descriptor, int number);
+
 /*
  * Marks the columns whose domains are NOT NULL.  If "required", they count as NOT NULL, as in Debezium.  Returns the
  * OIDs of the domains that the description then depends on.

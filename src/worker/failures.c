@@ -52,7 +52,11 @@ find_read_rows(void)
 	const TkChangeId *id = tk_error_scope.id;
 	TkCopied	rows = tk_current_checkpoint->copied;
 
-	if (id != NULL && id->op == 'r' && !tk_is_mended(id) && !tk_copies_is_supplying())
+	if (id == NULL || id->op != 'r' || tk_is_mended(id) || tk_copies_is_supplying())
+		return rows;
+	if (id->commit_lsn <= rows.events.last)
+		rows.block++;			/* an outbox counts events, and not blocks */
+	else
 	{
 		rows.number = (int64) id->commit_lsn;
 		rows.block = TK_BLOCK_OF(id) + 1;

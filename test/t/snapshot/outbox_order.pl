@@ -1,7 +1,10 @@
-# The events that an outbox has when it joins come before all newer ones, and before the rows of other tables.
+# The events that an outbox has when it joins come in their order, before all newer ones, and before the rows of other
+# tables.
 use strict;
 use warnings;
 
+use Kcat qw(kcat_write);
+use List::Util qw(uniq);
 use Scenario qw(hold_at);
 use Test::More;
 use TransactionalKafka;
@@ -158,5 +161,150 @@ goes_on_beside('lead_slow', 'a snapshot takes too long');
 query($node, 'ALTER SYSTEM RESET transactional_kafka.max_read_rate');
 $node->reload;
 is_deeply(list_events('lead_slow'), [ 1 .. $existing ], 'the snapshot goes on beside the stream, and repeats no event');
+
+#
+# The order among the existing events
+#
+
+my $shuffled = 600;
+my $hour_ago = query($node, q(SELECT quote_literal(now() - interval '1 h') || '::timestamptz'));
+
+# Creates an outbox whose events 1 to 600 lie in a random order. The arguments are SQL, in which i is an event's number:
+#
+#   id, value  the definition and the value of the column id
+#   at         the value of the column at
+#   age        the order in which the events are inserted, each in its own transaction
+#   is_hashed  the outbox has three partitions
+sub create_shuffled
+{
+	my ($name, %o) = @_;
+	my @leaves = $o{is_hashed} ? map { "${name}_$_" } 0 .. 2 : $name;
+
+	query($node, "CREATE TABLE $name (id $o{id}, at timestamptz, aggregatetype text DEFAULT '$name', type text, payload text,
+		aggregateid text DEFAULT 'one', pad text DEFAULT repeat('x', 500))" . ($o{is_hashed} ? ' PARTITION BY HASH (id)' : ''));
+	query($node, "CREATE TABLE $leaves[$_] PARTITION OF $name FOR VALUES WITH (MODULUS 3, REMAINDER $_)")
+	  foreach $o{is_hashed} ? keys @leaves : ();
+	query($node, <<"SQL");
+DO \$\$
+DECLARE
+	n int;
+BEGIN
+	FOR n IN SELECT i FROM generate_series(1, $shuffled) i ORDER BY $o{age} LOOP
+		SET LOCAL synchronous_commit = off;
+		INSERT INTO $name (id, at, payload) OVERRIDING SYSTEM VALUE SELECT $o{value}, $o{at}, i FROM (VALUES (n)) v (i);
+		COMMIT;
+	END LOOP;
+END \$\$
+SQL
+
+	# CLUSTER freezes the rows, and keeps their xmin.
+	query($node, "CREATE INDEX ${_}_shuffle ON $_ (md5(payload)); CLUSTER $_ USING ${_}_shuffle") foreach @leaves;
+	return;
+}
+
+sub create_dated_pipeline
+{
+	my ($name, @others) = @_;
+
+	create_pipeline($node, $name, tables => [ @others, $name ], settle => 0,
+		options => { tables => { $name => { route => 'outbox', outbox => { timestamp => 'at' } } } });
+	return;
+}
+
+# Whatever must not count has the opposite order.
+my $backwards = "$hour_ago - i * interval '1 ms'";
+my %serial    = (id => 'bigserial PRIMARY KEY', value => 'i - 300', at => $backwards, age => 'i DESC');
+my %assigned  = (id => 'int PRIMARY KEY', value => '-i', at => $backwards);
+my %orders    = (
+	order_serial   => {%serial},
+	order_identity => { %serial,   id  => 'int GENERATED ALWAYS AS IDENTITY PRIMARY KEY', is_hashed => 1 },
+	order_time     => { %assigned, at  => "$hour_ago + i * interval '1 ms'",              age       => 'i DESC' },
+	order_age      => { %assigned, age => 'i',                                            is_hashed => 1 },
+	order_ties     => { %assigned, at  => "CASE WHEN i < 550 THEN $hour_ago + i / 50 * interval '1 s' END",
+		age => '-least(i / 50, 11), i' });
+
+foreach my $name (sort keys %orders)
+{
+	create_shuffled($name, %{ $orders{$name} });
+	$name eq 'order_age' ? create_outbox_pipeline($name) : create_dated_pipeline($name);
+	is_deeply(list_events($name), [ 1 .. $shuffled ], "$name: the existing events come in order");
+	query($node, "CALL kafka.drop_pipeline('$name')");
+}
+
+# Creates a pipeline that finds this table locked, and returns the session with the lock when the lead has ended.
+sub start_locked
+{
+	my ($name, $locked, $failpoint, @others) = @_;
+	my $locker = $node->background_psql('postgres');
+
+	hold_at($node, 'reading-wal', sub { create_dated_pipeline($name, @others) });
+	$locker->query_safe("BEGIN; LOCK TABLE $locked");
+	set_failpoint($node, $failpoint);
+	wait_until { logged($node, qr/$disorder public\.$locked before/) } 'the stream to go on';
+	return $locker;
+}
+
+create_shuffled('order_apart', %serial, is_hashed => 1);
+$session = start_locked('order_apart', 'order_apart_0', '', 'lead_rows');
+consume_until('order_apart.public.lead_rows', 1, settle => 0);
+$session->quit;
+is_deeply(list_events('order_apart'), [ 1 .. $shuffled ], 'the partitions stay together if a locked one gives way');
+
+# Lets Kafka commit the first events of an outbox, and crashes. The statements run before the snapshot goes on.
+sub crash_amid_events
+{
+	my ($name, $locked, @statements) = @_;
+	my $locker = start_locked($name, $locked, 'snapshot-chunk:wait@3');
+
+	hold_at($node, 'snapshot-chunk', sub { $locker->query_safe('COMMIT') }, visit => 3);
+	$locker->query_safe("BEGIN; LOCK TABLE $locked");
+	set_failpoint($node, '');
+	consume_until("outbox.event.$name", 40, settle => 0);
+	hold_at($node, 'reading-wal', sub { query($node, 'ALTER TABLE lead_rows SET (fillfactor = 80)') });
+	$locker->quit;
+	$node->stop('immediate');
+	$node->start;
+	cmp_ok(scalar consume("outbox.event.$name"), '<', 100, "$name: Kafka has only the first events at the crash");
+	query($node, $_) foreach @statements;
+	set_failpoint($node, '');
+	return;
+}
+
+# Only the position keeps events from coming twice, because their ids are forgotten, like those beyond 3.7 million.
+create_shuffled('order_crash', %serial, is_hashed => 1);
+crash_amid_events('order_crash', 'order_crash_1', 'DELETE FROM kafka.sent_event', 'ALTER TABLE order_crash ALTER id DROP DEFAULT',
+	q(DELETE FROM order_crash WHERE payload IN ('1', '2', '599')), 'VACUUM order_crash');
+is_deeply(list_events('order_crash'), [ 1 .. 598, 600 ], 'after a crash the events go on in their order, and each comes once');
+
+create_shuffled('order_dropped', %serial, is_hashed => 1);
+my $kept = query($node, q(SELECT string_agg(payload, ' ' ORDER BY id) FROM order_dropped
+	WHERE tableoid = 'order_dropped_1'::regclass AND payload::int >= 100));
+crash_amid_events('order_dropped', 'order_dropped_1', 'DELETE FROM kafka.sent_event', 'DROP TABLE order_dropped_0, order_dropped_2',
+	q(SELECT kafka.add_table('order_dropped', 'lead_rows')));
+my @events = @{ list_events('order_dropped') };
+is(join(' ', grep { $_ >= 100 } @events), $kept, 'the first and the last partition may be dropped meanwhile');
+is_deeply(\@events, [ sort { $a <=> $b } uniq @events ], 'the remaining partition keeps its position');
+is(scalar consume('order_dropped.public.lead_rows'), 20000, 'a table that joins then does not take that position');
+
+create_shuffled('order_lost', %assigned, id => 'int PRIMARY KEY, number bigserial UNIQUE', age => 'i');
+crash_amid_events('order_lost', 'order_lost', 'ALTER TABLE order_lost DROP number');
+@events = @{ list_events('order_lost') };
+is_deeply([ @events[ 0 .. 39 ] ], [ 1 .. 40 ], 'a unique column with a sequence gives the order too');
+is_deeply([ sort { $a <=> $b } @events ], [ 1 .. $shuffled ], 'each event comes once if that column is dropped meanwhile');
+
+# Version 2.0 has read an outbox by blocks. Here its progress record says that Kafka has the first ten.
+create_shuffled('order_blocks', %serial);
+$session = start_locked('order_blocks', 'order_blocks', '');
+query($node, q(CALL kafka.pause('order_blocks')));
+$session->quit;
+my $topic  = pipeline_field($node, 'order_blocks', 'progress_topic');
+my $number = query($node, q(SELECT number FROM kafka.snapshot WHERE "table" = 'order_blocks'::regclass));
+my $record = (consume($topic))[-1]{payload} =~ s/"version":\d/"version":2/r =~
+  s/(?:,"snapshot":.*)?}\z/,"snapshot":{"number":$number,"block":10}}/r;
+kcat_write(broker(), $topic, "$record\n", '-k', 'progress');
+query($node, q(CALL kafka.resume('order_blocks')));
+is( join(' ', @{ list_events('order_blocks') }),
+	query($node, q(SELECT string_agg(payload, ' ' ORDER BY ctid) FROM order_blocks WHERE ctid > '(10,0)')),
+	'a snapshot that has begun by blocks sends the remaining blocks');
 
 done_testing();
