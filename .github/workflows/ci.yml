@@ -33,7 +33,7 @@ jobs:
       MAVEN: 3.10.3
       ALL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 60 || 240 }}
+    timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 90 || 240 }}
     container:
       image: ${{ matrix.image }}
       # The tests kill servers, whose children an init process must reap. They also mount a small disk, and fill it.

@@ -12,7 +12,7 @@
 ## Everyday tests
 ##   make quick              the fastest and most telling tests, in two minutes
 ##   make check              one telling test for each promise, in seven minutes; installs what is missing (Debian)
-##   make check-more         the other tests that run for each change, in about 20 minutes
+##   make check-more         all other tests at their short sizes, in about 35 minutes
 ##   make unit               the unit tests of the pure parts only
 ##   make test_oversize      one unit test; those that need a Kafka broker run by "test/check unit NAME"
 ##   make lint               clang-tidy (briefly; in depth in "make check-all"), the layout of C files, shellcheck,
@@ -20,8 +20,7 @@
 ##   make indent             lays the C files out as pgindent does, except for those of test/lists/unlinted
 ##
 ## Longer tests
-##   make check-all          both, with the files of test/lists/long, permutations, soak and fuzz runs, fresh seeds and
-##                           lint
+##   make check-all          both, with full sizes, permutations, soak and fuzz runs, fresh seeds and lint
 ##   make cassert            all tests on a PostgreSQL with assertions, which it builds from Debian's source package;
 ##                           CASSERT=18 chooses that version
 ##   make simulate           the checkpoint protocol simulated, optimized: TK_SEEDS=1000000 make simulate

@@ -1,6 +1,6 @@
 # Asserts the objections with which kafka-relay refuses a file.
 #
-# test/unit/relay/test_objections.py fails unless each kind of objection has a case in the short tier. It finds a case
+# test/unit/relay/test_objections.py fails unless each kind of objection has a case. It finds a case
 # in a file that uses this module by the form "kind => qr/text/".
 package Objections;
 

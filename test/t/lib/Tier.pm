@@ -1,7 +1,7 @@
 # What differs between the short tier and "make check-all", and the seed of random choices.
 #
 # In the short tier a file has one case of each behaviour, and makes the same choices in each run. "make check-all"
-# adds the repetitions, the permutations and the large sizes, with a fresh seed, and the files of test/lists/long.
+# adds the repetitions, the permutations and the large sizes, with a fresh seed.
 package Tier;
 
 use strict;

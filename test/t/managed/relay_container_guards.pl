@@ -1,6 +1,6 @@
 # Each guard of a running relay's file has one case: the objections, the refusals, "allow", the questions of the
-# commands, and the administrator's script. relay_container_heirs.pl has the guards of a successor, and the files
-# relay_container_*.pl of the long tier have the variants.
+# commands, and the administrator's script. relay_container_heirs.pl has the guards of a successor, and the other
+# files relay_container_*.pl have the variants.
 use strict;
 use warnings;
 

@@ -81,7 +81,7 @@ is_deeply(
 	[ sort 'README', read_file('test/README') =~ /^  ([\w.]+)  /mg ],
 	[ sort map { s{^test/}{}r } glob 'test/*' ],
 	'test/README explains each entry of test');
-is(join(' ', grep { !-e "test/t/$_" } map { read_file("test/lists/$_") =~ /^([^#\s]+)$/mg } qw(quick main long)), '',
+is(join(' ', grep { !-e "test/t/$_" } map { read_file("test/lists/$_") =~ /^([^#\s]+)$/mg } qw(quick main)), '',
 	'the lists of test name only files that exist');
 
 done_testing();

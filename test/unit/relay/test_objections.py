@@ -33,16 +33,15 @@ def list_raised_kinds() -> Iterator[str]:
 
 
 def list_tested_kinds() -> Iterator[str]:
-    long_tier = (TOP / "test/lists/long").read_text().splitlines()
     for path in TOP.glob("test/t/*/*.pl"):
         text = path.read_text()
-        if f"{path.parent.name}/{path.name}" not in long_tier and "use Objections;" in text:
+        if "use Objections;" in text:
             yield from re.findall(r"^[^#\n]*?(\w+) +=> qr/", text, re.MULTILINE)
     yield from WITHOUT_SERVER
 
 
 class ObjectionsTest(unittest.TestCase):
-    def test_each_objection_has_a_case_in_the_short_tier(self) -> None:
+    def test_each_objection_has_a_case(self) -> None:
         self.assertEqual(sorted(Counter(list_raised_kinds()) - Counter(list_tested_kinds())), [],
                          "add a case to test/t/managed/relay_container_guards.pl or relay_container_heirs.pl")
 
