@@ -248,7 +248,7 @@ class Loader(yaml.BaseLoader):
     def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node:  # noqa: ANN401
         """Adds the node to the expanded size. An alias of a node that isn't complete yet would expand for ever."""
         before, is_alias = self.size, self.check_event(yaml.AliasEvent)
-        node = cast(yaml.Node, super().compose_node(parent, index))
+        node = super().compose_node(parent, index)
         if not is_alias:
             is_text = isinstance(node.value, str)
             self.size += 1 + (measure_expanded(node.value, self.locate(node.start_mark)) if is_text else 1)

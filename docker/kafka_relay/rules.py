@@ -9,7 +9,8 @@ from functools import cache
 
 from .guards import State, list_hiding_patterns, list_rules, list_table_rule_hidings
 from .options import Options, make_digest
-from .outlines import Budget, Outline, OutOfStepsError, can_overlap, list_outlines, make_example, names_its_column, spell
+from .outlines import (Budget, Outline, OutOfStepsError, can_overlap, list_outlines, make_example, names_its_column,
+                       spell)
 from .patterns import list_matching, review_patterns
 from .permission import Objection
 from .pipeline import PipelineStep

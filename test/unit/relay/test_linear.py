@@ -76,7 +76,7 @@ class LinearTest(unittest.TestCase):
             return Inputs().read_settings()
 
     def assert_linear(self, read, shapes):
-        """shapes: each name with the smaller size, and a function that makes the input. Only noise makes a retry pass."""
+        """shapes: for each name the smaller size, and a function that makes the input. A retry evens out noise."""
         for name, (size, make) in shapes.items():
             with self.subTest(name):
                 small, large = make(size), make(GROWTH * size)
@@ -107,7 +107,7 @@ class LinearTest(unittest.TestCase):
 
     def test_a_connector(self):
         self.assert_linear(lambda text: list_publications(convert_connector(text, "file")), {
-            "aliases of a resource": (300, lambda n: f"---\nx: &a {{{join('k{}: a', n, ',')}}}\nitems: [{'*a,' * 9 * n}]"),
+            "aliased resources": (300, lambda n: f"---\nx: &a {{{join('k{}: a', n, ',')}}}\nitems: [{'*a,' * 9 * n}]"),
             "spaces": (5000, lambda n: " " * n + "\n" * n + "publication.name" + " " * n + ",")})
 
     def test_a_pattern(self):
@@ -127,11 +127,12 @@ class LinearTest(unittest.TestCase):
         def make_table_rules(form, count):
             return [{"pattern": form.format(number), "options": {"where": "a"}} for number in range(count)]
 
+        forms = "a{}", "b{}"
         with mock.patch("kafka_relay.guards.MAX_SHARED_SIZE", 1000):
             self.assert_linear(judge_change, {
-                "exclude": (100, lambda n: [{"exclude": join(form, n)} for form in ("a{}", "b{}")]),
-                "column_rules": (100, lambda n: [{"column_rules": make_rules(form, n, "omit")} for form in ("a{}", "b{}")]),
-                "table_rules": (100, lambda n: [{"table_rules": make_table_rules(form, n)} for form in ("a{}", "b{}")])})
+                "exclude": (100, lambda n: [{"exclude": join(form, n)} for form in forms]),
+                "column_rules": (100, lambda n: [{"column_rules": make_rules(form, n, "omit")} for form in forms]),
+                "table_rules": (100, lambda n: [{"table_rules": make_table_rules(form, n)} for form in forms])})
 
     def test_rules_that_stay_or_come_last(self):
         def make_both(count):
@@ -145,7 +146,7 @@ class LinearTest(unittest.TestCase):
         hiding = make_rules(".*[.]c{}", 20, "omit")
         clear = make_rules(".*[.]d{}_.*", 20, "none")
         self.assertEqual(review_rules((hiding, hiding + clear)), [])
-        self.assertEqual({each.kind for each in review_rules((hiding, clear + hiding))} - {"column_rule_shadowed"}, set())
+        self.assertEqual({each.kind for each in review_rules((hiding, clear + hiding))}, {"column_rule_shadowed"})
         with mock.patch.object(outlines, "MAX_STEPS", 10_000):
             self.assertEqual(review_rules((hiding, hiding + clear)), [])
             self.assertEqual([each.kind for each in review_rules((hiding, clear + hiding))], ["column_rules_unjudged"])
