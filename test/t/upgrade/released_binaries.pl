@@ -188,7 +188,8 @@ SQL
 	all_sent($node, "${tag}_copied");
 
 	isnt(query($node, "SELECT count(*) FROM kafka.$_"), 0, "kafka.$_ has rows")
-	  foreach qw(field_name masked_topic sent_event takeover vacated_name verification warning written_topic);
+	  foreach qw(field_name sent_event takeover vacated_name verification warning written_topic),
+	  extension_version($node) lt '2.0' ? 'masked_topic' : ();
 	return $locker;
 }
 
@@ -339,22 +340,25 @@ SQL
 	return;
 }
 
+# From 2.0 on a name stays hidden when its rule is removed.
 sub continue_state_of_1_5
 {
-	my ($node, $tag) = @_;
+	my ($node, $tag, $version) = @_;
+	my ($names, $phone) = $version ge '2.0' ? ('contact email phone', 'phone') : ('contact', 'clear');
 
 	is(query($node, qq(SELECT string_agg("column", ' ' ORDER BY "column") FROM kafka.hidden_name
-		WHERE pipeline = '${tag}_ruled' AND "table" = '')), 'contact', 'the update has remembered the hidden name');
+		WHERE pipeline = '${tag}_ruled' AND "table" = '')), $names, 'the update has remembered the hidden name');
 	query($node, "INSERT INTO ruled VALUES (2, 'secret', 'clear'); CALL kafka.resume('${tag}_ruled')");
 	settle($node, "${tag}_ruled");
 	is_deeply([ values_of('after', consume("${tag}_ruled.public.ruled")) ],
-		[ { id => 1, email => 'email', phone => 'phone' }, { id => 2, contact => 'email', phone => 'clear' } ],
+		[ { id => 1, email => 'email', phone => 'phone' }, { id => 2, contact => 'email', phone => $phone } ],
 		'a removed rule holds for the backlog, and a renamed column stays hidden');
 	query($node, "CALL kafka.drop_pipeline('${tag}_ruled', force => true)");
 	return;
 }
 
-# Fills kafka.column_event. released_relay.pl has the other tables that are new in 1.6.
+# Fills kafka.column_event with lost rules, which 2.0 no longer stores.
+# released_relay.pl has the other tables that are new in 1.6.
 sub leave_state_of_1_6
 {
 	my ($node, $tag) = @_;
@@ -390,7 +394,8 @@ sub leave_state_of_1_7
 
 	query($node, <<'SQL');
 CREATE SCHEMA later CREATE TABLE cards (id int PRIMARY KEY) PARTITION BY LIST (id)
-	CREATE TABLE cards_1 PARTITION OF later.cards FOR VALUES IN (1);
+	CREATE TABLE cards_1 PARTITION OF later.cards FOR VALUES IN (1)
+	CREATE TABLE pay_0 (id int PRIMARY KEY, card text);
 INSERT INTO later.cards VALUES (1);
 SQL
 	create_pipeline($node, "${tag}_later", options => {
@@ -594,7 +599,7 @@ sub update_from
 	leave_state_of_1_3($node, $tag) if $version ge '1.3';
 	my $forgetful = $version ge '1.4' && leave_state_of_1_4($node, $tag);
 	leave_state_of_1_5($node, $tag) if $version ge '1.5';
-	leave_state_of_1_6($node, $tag) if $version ge '1.6';
+	leave_state_of_1_6($node, $tag) if $version =~ /^1\.[6-8]/;
 	leave_state_of_1_7($node, $tag) if $version ge '1.7';
 	if ($version ne '1.0')
 	{
@@ -635,8 +640,8 @@ sub update_from
 	}
 	continue_state_of_1_3($node, $tag) if $version ge '1.3';
 	continue_state_of_1_4($node, $tag, $forgetful) if $version ge '1.4';
-	continue_state_of_1_5($node, $tag) if $version ge '1.5';
-	continue_state_of_1_6($node, $tag) if $version ge '1.6';
+	continue_state_of_1_5($node, $tag, $version) if $version ge '1.5';
+	continue_state_of_1_6($node, $tag) if $version =~ /^1\.[6-8]/;
 	continue_state_of_1_7($node, $tag) if $version ge '1.7';
 	continue_state_of_2_0($node, $tag) if $version ge '2.0';
 	query($node, "SELECT kafka.produce('$tag', '3', pipeline => '$backlog')");

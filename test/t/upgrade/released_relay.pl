@@ -517,7 +517,10 @@ sub update_with_defaults_of_2_0
 	create_pipeline($relay, "${name}_dropped", tables => ['orders']);
 	catch_up($relay);
 	query($relay, "CALL kafka.drop_pipeline('${name}_dropped'); CALL kafka.pause('${name}_paused')");
-	await_notes($source);
+
+	# The paused pipeline holds the slot, so await_notes() would not return.
+	wait_until { query($source, "SELECT count(*) FROM kafka_relay_$name.message WHERE body -> 'note' ? 'paused'") }
+	'the note of the pause';
 	query($source, 'INSERT INTO orders DEFAULT VALUES; TRUNCATE emptied');
 	wait_until { !@{ fold_topic("$name.public.emptied") } } 'the repair by 2.0';
 	is_still_old();
@@ -546,7 +549,9 @@ subtest 'the disk of a relay of 2.0 without options' => \&update_with_defaults_o
 
 subtest 'a lost relay of 2.0 without options' => \&update_with_defaults_of_2_0, 'lost_2_0', sub {
 	lose_relay($relay, $source, keeps_pauses => 1);
-	adopt_with_new_binaries(@_);
+	$relay = new_relay("${name}_successor");
+	is_deeply([ try_sql($relay, $_[0]) =~ /(?:ERROR|WARNING):  (.*)/g ], [qq(pipeline "${name}_paused" is paused)],
+		'the successor warns only of the pause');
 };
 
 # The answers of 1.6 say nothing of heartbeats, so only its moving position shows that it runs. After a switch of the
@@ -825,7 +830,10 @@ SQL
 	is_deeply([ map { "$_->{op} $_->{after}{v} " . ($_->{after}{doc} eq 'd' x 3000 ? 'whole' : 'partial') }
 			map { value($_) } consume("${name}_docs.public.docs") ],
 		[ 'r 0 whole', 'u 1 partial', 'r 1 whole' ], "the row that $released has wanted follows once");
-	is(query($relay, 'SELECT "table", kind FROM kafka.warnings'), 'rewritten|rows_missing',
+
+	# The kind depends on the default of resend_history.
+	is(query($relay, 'SELECT "table", kind FROM kafka.warnings'),
+		$released ge '2.0' ? 'rewritten|rewritten' : 'rewritten|rows_missing',
 		"the comparison that $released has requested gives the only warning");
 	is(query($relay, q(SELECT sum(pg_relation_size("table")) FROM kafka.relay_table)), 0, 'the relay has no rows');
 	$_->stop foreach $relay, $source;
