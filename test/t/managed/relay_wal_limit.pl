@@ -151,9 +151,9 @@ wait_until { pipeline_field($relay, 'wl', 'cause') eq 'needs_lost_disk' } 'the s
 
 # A relay may be lost before it has written that note. The positions show the gap too.
 query($relay, q(UPDATE kafka.relay_lost_note SET note = note - 'relies_on_disk'));
-is( query($relay, q(SELECT array_agg(cause ORDER BY gap) FROM kafka.relay r, kafka.pipeline p,
-		generate_series(0, 1) gap, kafka.relay_check_heir(p, (r.adoption ->> 'confirmed')::pg_lsn - gap, true))),
-	'{NULL,needs_lost_disk}', 'without the note a successor asks only if Kafka ends before the slot');
+is( query($relay, q(SELECT gap, cause FROM kafka.relay r, kafka.pipeline p, generate_series(0, 1) gap,
+		kafka.relay_check_heir(p, (r.adoption ->> 'confirmed')::pg_lsn - gap, true) WHERE reason IS NOT NULL)),
+	'1|needs_lost_disk', 'without the note a successor asks only if Kafka ends before the slot');
 query($relay, pipeline_field($relay, 'wl', 'hint') =~ /for good, (SELECT .*)\./);
 catch_up($relay);
 
