@@ -11,6 +11,9 @@
 
 #include "rebuild/rebuilt_topic.h"
 
+/* Has a group offsets in the topic?  If the plan has found none, this looks a second time. */
+extern bool tk_has_readers(TkRebuiltTopic *topic);
+
 /* Returns when no group has yet to read a record before these offsets. */
 extern void tk_await_readers(TkRebuiltTopic *topic, const int64 *offsets, void (*pause) (long ms));
 

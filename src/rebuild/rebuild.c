@@ -15,7 +15,13 @@
  * has read the earlier ones has seen each delete.  That fails only if the snapshot has left a row out, or keys have
  * become stale since step 2.  Both leave a warning or a row in kafka.kept_keys, for which step 7 looks.
  *
+ * Step 2 has judged only the records before it.  So step 7 also needs that no other producer has written between that
+ * step and the cut.
+ *
  * Each step only adds to the topic, until step 7.  So no state is stored, and an interrupted call begins again.
+ *
+ * A cluster may let no record be removed, as from a compacted topic whose policy can't change.  Then steps 4, 5 and 7
+ * are left out, and the cleaner removes what the snapshot has replaced.  That works only if each key is where it was.
  */
 #include "postgres.h"
 
@@ -38,10 +44,13 @@
 #include "produce/size_limits.h"
 #include "publishing/definition_checks.h"
 #include "rebuild/readers.h"
+#include "rebuild/rebuilt_changes.h"
+#include "rebuild/rebuilt_plan.h"
 #include "registry/verify_progress.h"
 #include "tables/leaves.h"
 #include "tables/table_topic.h"
 #include "topics/left_topics.h"
+#include "topics/short_segments.h"
 #include "topics/topic_history.h"
 #include "warnings/kept_keys.h"
 #include "warnings/proposals.h"
@@ -62,10 +71,15 @@ static struct
 	const TkDefinition *d;
 	Oid			table;
 	const char *name;			/* of the table */
+	const char *progress_topic;
+	const char *proposed_move;	/* the hint that gives the table a new topic */
 	bool		is_forced;
+	bool		sends_deletes;
 	TkVerifyRequest request;
 	TkRebuiltTopic topic;
 	List	   *seen;			/* the times (TimestampTz *) of the table's warnings and kept keys before step 2 */
+	int64	   *compared;		/* the topic's ends before the latest comparison */
+	int			compared_partitions;
 	List	   *leaves;			/* whose snapshots step 6 has requested */
 	TimestampTz started_at;
 }			rebuild;
@@ -114,12 +128,16 @@ describe_table(void *wish)
 					   "dead letter.", "Take rows_missing out of the table's option ignore_warnings.");
 	if (!rebuild.request.delete_archived && tk_has_topic_of_original(d, rebuild.table))
 		refuse_rebuild("The topic has records from before this database was restored.",
-					   psprintf("%s If that database is gone, CALL kafka.rebuild(%s, delete_archived => true).",
-								tk_propose_leaving_original(d, rebuild.table), tk_quote_arguments(d, rebuild.table)));
+					   psprintf("%s If that database is gone for good, see \"Rebuild a topic\" in the manual.",
+								tk_propose_leaving_original(d, rebuild.table)));
 	rebuild.topic.name = pstrdup(tk_topic_of_table(d, rebuild.table, table->entry));
 	if (rebuild.topic.name[0] == '\0' || state == NULL || tk_is_null(state, "prefix"))
 		refuse_rebuild("The pipeline has no topic for the table yet.", "The view kafka.pipelines says why.");
 	rebuild.topic.marker_id = psprintf(TK_SEGMENTS_ID, tk_get_text(state, "prefix"), d->name);
+	rebuild.progress_topic = tk_get_text(state, "progress_topic");
+	rebuild.proposed_move = psprintf("Move the table and its consumers to a new topic: %s.",
+									 tk_propose_new_topic(d, rebuild.table));
+	rebuild.sends_deletes = (table->operations & TK_OP_DELETE) != 0;
 	*(TkTopicWish *) wish = tk_wish_for_table_topic(table, false);
 	tk_open_rebuilt_topic(&rebuild.topic);
 }
@@ -204,17 +222,37 @@ find_disturbance(void)
 	return NULL;
 }
 
+/* Ends the call before the removal. */
+static void
+report_disturbance(const char *disturbance)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("the rebuild of topic \"%s\" was disturbed, and has removed no record", rebuild.topic.name),
+			 errdetail("Meanwhile %s.", disturbance),
+			 errhint("See the view kafka.warnings, and repeat the call.")));
+}
+
 static void
 check_undisturbed(void *unused)
 {
 	const char *disturbance = find_disturbance();
 
 	if (disturbance != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("the rebuild of topic \"%s\" was disturbed, and has removed no record", rebuild.topic.name),
-				 errdetail("Meanwhile %s.", disturbance),
-				 errhint("See the view kafka.warnings, and repeat the call.")));
+		report_disturbance(disturbance);
+}
+
+/* Stores and returns the segment.ms that the topic must get back.  An earlier call may have left the short one. */
+static void
+store_segment_time(void *result)
+{
+	const TkRebuiltTopic *topic = &rebuild.topic;
+	int64		ms = tk_get_rebuilt_segment_time(topic);
+
+	if (ms == TK_SHORT_SEGMENT_MS)
+		ms = tk_find_usual_segment_time(rebuild.d, topic->name, &topic->settings);
+	tk_store_segment_time(rebuild.d, topic->name, ms);
+	*(int64 *) result = ms;
 }
 
 static void
@@ -266,7 +304,10 @@ store_cut(void *cut)
 	(void) tk_execute(&update, values, NULL, false);
 }
 
-/* Forgets all that was known of the removed records.  The snapshot has settled the warnings about rows and values. */
+/*
+ * Forgets all that was known of the old records.  The snapshot has settled the warnings about rows and values.  If the
+ * records stay, so does the warning late_mask, until Kafka has dropped them (worker/old_records.c).
+ */
 static void
 settle_old_records(void *unused)
 {
@@ -275,10 +316,12 @@ settle_old_records(void *unused)
 		"DELETE FROM kafka.verification WHERE pipeline_id = $1 AND topic = $2", 2, {INT4OID, TEXTOID}, NULL
 	};
 	Datum		values[] = {Int32GetDatum(rebuild.d->pipeline_id), CStringGetTextDatum(rebuild.topic.name)};
-	uint64		kinds = tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE) | TK_WARNING_BIT(TK_WARNING_LATE_MASK);
+	uint64		kinds = tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE);
 	List	   *kept = NIL;
 	ListCell   *lc;
 
+	if (rebuild.topic.keeps_records == NULL)
+		kinds |= TK_WARNING_BIT(TK_WARNING_LATE_MASK);
 	if (!tk_records_expire(&rebuild.topic.settings))
 		kinds |= TK_WARNING_BIT(TK_WARNING_TOPIC_EXPIRES);
 	foreach(lc, list_warnings(kinds))
@@ -332,6 +375,8 @@ static void
 compare_keys(void)
 {
 	run_in_catalog(note_events, NULL);
+	rebuild.compared = tk_find_rebuilt_ends(&rebuild.topic);
+	rebuild.compared_partitions = rebuild.topic.partitions;
 	tk_release_verification();
 	rebuild.request.done_until = InvalidOid;
 	tk_have_request_served(rebuild.d->name, &rebuild.request);
@@ -342,6 +387,20 @@ compare_keys(void)
 	claim_pipeline();
 }
 
+/* Refuses if the old records must stay although no new record would replace some of them. */
+static void
+check_replaceable(void)
+{
+	const TkRebuiltTopic *topic = &rebuild.topic;
+
+	if (topic->keeps_records != NULL &&
+		(topic->spec.partitions > topic->partitions || rebuild.request.rebuilt.have_keys_moved ||
+		 rebuild.request.rebuilt.has_former_keys || (rebuild.request.delete_archived && !rebuild.sends_deletes)))
+		refuse_rebuild(psprintf("Topic \"%s\" would keep records that no new one replaces, as after a new key or with "
+								"more partitions, because Kafka removes none on request: %s.", topic->name,
+								topic->keeps_records), rebuild.proposed_move);
+}
+
 /* Returns whether the worker had to learn of more partitions.  It then warns of moved keys, until the rebuild ends. */
 static bool
 alter_topic(void)
@@ -349,7 +408,10 @@ alter_topic(void)
 	int			known = rebuild.topic.partitions;
 
 	run_in_catalog(count_known_partitions, &known);
+	check_replaceable();
 	tk_alter_rebuilt_topic(&rebuild.topic);
+	check_replaceable();
+	tk_widen_rebuilt_topic(&rebuild.topic);
 	if (known >= rebuild.topic.partitions)
 		return false;
 	tk_restart_verified_worker();
@@ -381,6 +443,33 @@ restore_order(void)
 		await_all_read();
 }
 
+/* Ends the topic's segments, and returns the offsets at which the new ones begin. */
+static int64 *
+cut_topic(void)
+{
+	int64		usual_ms;
+
+	tk_enter_phase(TK_PHASE_ALTERING);
+	run_in_catalog(store_segment_time, &usual_ms);
+	tk_end_rebuilt_segments(&rebuild.topic, usual_ms);
+	return tk_find_rebuilt_ends(&rebuild.topic);
+}
+
+/* Raises an error if another producer has written after the comparison began, and before the cut. */
+static void
+check_unshared(const int64 *cut)
+{
+	TkOffsetRange *ranges = palloc(rebuild.topic.partitions * sizeof(TkOffsetRange));
+
+	for (int i = 0; i < rebuild.topic.partitions; i++)
+	{
+		ranges[i].first = i < rebuild.compared_partitions ? rebuild.compared[i] : 0;
+		ranges[i].end = cut[i];
+	}
+	if (tk_has_foreign_records(&rebuild.topic, rebuild.progress_topic, ranges))
+		report_disturbance("another producer has written to the topic");
+}
+
 static void
 send_rows(void)
 {
@@ -400,6 +489,7 @@ remove_old_records(int64 *cut)
 {
 	const int64 *offsets;
 
+	check_unshared(cut);
 	tk_enter_phase(TK_PHASE_GROUPS);
 	offsets = rebuild.is_forced ? cut : tk_await_removal(&rebuild.topic, cut, pause_for_groups);
 	tk_enter_phase(TK_PHASE_REMOVING);
@@ -410,6 +500,17 @@ remove_old_records(int64 *cut)
 					rebuild.topic.name)));
 	tk_remove_rebuilt_records(&rebuild.topic, offsets);
 	run_in_catalog(settle_old_records, NULL);
+}
+
+/* Ends the call for a topic whose old records can't be removed. */
+static void
+leave_old_records(void)
+{
+	run_in_catalog(settle_old_records, NULL);
+	ereport(WARNING,
+			(errmsg("topic \"%s\" keeps its old records until Kafka compacts them, or they expire", rebuild.topic.name),
+			 errdetail("Kafka removes none on request: %s.", rebuild.topic.keeps_records),
+			 errhint("%s Then delete this topic, if its old values must go at once.", rebuild.proposed_move)));
 }
 
 /* With a codec that the user has chosen, only the broker knows whether a record fits (emit/topics.c). */
@@ -459,18 +560,26 @@ report_rebuild(void)
 static void
 take_steps(void)
 {
-	int64	   *cut;
+	bool		has_grown;
 
 	plan_rebuild();				/* 1 */
 	compare_keys();				/* 2 */
-	if (alter_topic() ||		/* 3 */
-		(rebuild.request.rebuilt.have_keys_moved && rebuild.topic.groups.n > 0))
-		restore_order();		/* 4 */
-	tk_enter_phase(TK_PHASE_ALTERING);
-	tk_end_rebuilt_segments(&rebuild.topic);	/* 5 */
-	cut = tk_find_rebuilt_ends(&rebuild.topic);
-	send_rows();				/* 6 */
-	remove_old_records(cut);	/* 7 */
+	has_grown = alter_topic();	/* 3 */
+	if (rebuild.topic.keeps_records != NULL)
+	{
+		send_rows();			/* 6 */
+		leave_old_records();
+	}
+	else
+	{
+		int64	   *cut;
+
+		if (has_grown || (rebuild.request.rebuilt.have_keys_moved && tk_has_readers(&rebuild.topic)))
+			restore_order();	/* 4 */
+		cut = cut_topic();		/* 5 */
+		send_rows();			/* 6 */
+		remove_old_records(cut);	/* 7 */
+	}
 	report_rebuild();
 }
 

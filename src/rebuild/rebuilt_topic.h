@@ -1,20 +1,22 @@
 /*
  * rebuilt_topic.h
- *	  What kafka.rebuild() asks of Kafka for its topic.
+ *	  The connection of kafka.rebuild() to Kafka, and its questions about the topic.
  *
- * The functions wait for Kafka, so the caller must hold no lock or snapshot.  They raise an error if Kafka refuses, or
- * doesn't answer.
+ * These functions and those of rebuilt_plan.h and rebuilt_changes.h wait for Kafka, so the caller must hold no lock or
+ * snapshot.  They raise an error if Kafka refuses, or doesn't answer.
  */
 #ifndef TK_REBUILT_TOPIC_H
 #define TK_REBUILT_TOPIC_H
 
 #include "postgres.h"
 
+#include "base/clock.h"
 #include "kafka/client/kafka_consumer.h"
 #include "kafka/wire/kafka_groups.h"
-#include "kafka/wire/kafka_topics.h"
+#include "kafka/wire/kafka_topic_ids.h"
 #include "topics/cluster.h"
-#include "topics/topic_wish.h"
+
+#define TK_REBUILT_ANSWER_MS 30000
 
 typedef struct TkRebuiltTopic
 {
@@ -24,11 +26,15 @@ typedef struct TkRebuiltTopic
 	TkCluster	cluster;		/* its server and user */
 
 	TkKafkaConf *conf;
-	unsigned char id[TK_TOPIC_ID_SIZE];
+	TkTopicId	identity;		/* as the plan has found it */
 	int			partitions;		/* that it has */
 	TkTopicSpec spec;			/* the partitions and settings that it is to get */
 	TkTopicSettings settings;	/* with those of "spec" */
+	const char *next_policy;	/* that it gets after the one of "spec"; NULL: none */
 	int64		default_segment_ms;
+	TkTopicSpec deleting;		/* the settings that it needs while its records are removed */
+	const char *keeps_records;	/* Kafka's reason why they can't be removed; NULL: they can */
+	const char *refused_removal;	/* the same if no policy would help */
 	TkTopicSpec undo;			/* what takes back a setting that only one step needs */
 	TkPartitionEnds ends;		/* as tk_find_rebuilt_ends() has found them last */
 	TkConsumerGroups groups;	/* as tk_find_rebuilt_groups() has */
@@ -39,17 +45,29 @@ typedef struct TkRebuiltTopic
 extern void tk_open_rebuilt_topic(TkRebuiltTopic *topic);
 extern void tk_close_rebuilt_topic(TkRebuiltTopic *topic);
 
-/*
- * Chooses the partitions and settings, and checks that Kafka will allow each step.  It changes nothing.  Returns false
- * if the topic doesn't exist.  may_create: the pipeline creates its topics, and so adds settings of its own.
- */
-extern bool tk_plan_rebuilt_topic(TkRebuiltTopic *topic, TkTopicWish wish, bool may_create);
+/* Makes a request, which can use "wait" and "error".  An interrupt that ends nothing lets it go on. */
+#define TK_ASK_REBUILT(topic, call) \
+	do \
+	{ \
+		(topic)->cluster.until_us = tk_deadline_in(TK_REBUILT_ANSWER_MS); \
+		TK_ASK(&(topic)->cluster, error.status, &error, call); \
+	} while (0)
 
-/* Gives the topic these partitions and settings. */
-extern void tk_alter_rebuilt_topic(TkRebuiltTopic *topic);
+/* Raises an error if the request has failed. */
+extern void tk_check_rebuilt_answer(const TkRebuiltTopic *topic, const TkKafkaError *error);
 
-/* Ends the newest segment of each partition, so that the records so far have files of their own. */
-extern void tk_end_rebuilt_segments(TkRebuiltTopic *topic);
+/* Pauses before the next question about something that takes a moment to reach all brokers.  Fails at the deadline. */
+extern void tk_pause_rebuild(const TkRebuiltTopic *topic, int64 deadline, const char *problem);
+
+/* These two leave the answer to the caller. */
+extern TkKafkaError tk_ask_for_groups(TkRebuiltTopic *topic);
+extern TkKafkaError tk_ask_to_alter(TkRebuiltTopic *topic, const TkTopicSpec *spec, bool validate_only);
+
+/* Does this answer to an alteration say that the cluster allows it to nobody? */
+extern bool tk_is_refused_alteration(const TkKafkaError *error);
+
+extern TkTopicId tk_find_rebuilt_id(TkRebuiltTopic *topic);
+extern void tk_read_rebuilt_settings(TkRebuiltTopic *topic, TkTopicSurvey *survey);
 
 /* Returns a new array with the high watermark of each partition. */
 extern int64 *tk_find_rebuilt_ends(TkRebuiltTopic *topic);
@@ -61,7 +79,7 @@ extern bool tk_has_rebuilt_records(TkRebuiltTopic *topic, int partition, int64 f
 /* Raises an error if the topic was deleted since the plan, because its offsets then name other records. */
 extern void tk_check_rebuilt_topic(TkRebuiltTopic *topic);
 
-/* Removes all that each partition has before its offset. */
-extern void tk_remove_rebuilt_records(TkRebuiltTopic *topic, const int64 *offsets);
+/* Has another producer than this progress topic's written in these ranges?  There is one for each partition. */
+extern bool tk_has_foreign_records(TkRebuiltTopic *topic, const char *progress_topic, const TkOffsetRange *ranges);
 
 #endif							/* TK_REBUILT_TOPIC_H */

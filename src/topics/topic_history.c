@@ -207,6 +207,17 @@ is_successor(const TkSentTable *table)
 	return vacated != NULL && OidIsValid(vacated->relid) && vacated->relid != table->relid;
 }
 
+/* Returns the warning "replaced" for a topic that has records already. */
+static TkWarning
+describe_earlier_records(const TkSentTable *table, List *members)
+{
+	TkWarning	warning = {.kind = TK_WARNING_REPLACED,.table = table->relid,.members = members};
+
+	warning.reason = psprintf("table %s gets a topic that has records already, perhaps with keys that the table lacks",
+							  tk_qualified_name(table->relid));
+	return warning;
+}
+
 /*
  * Gives the warning "replaced", and protects the topic's keys from auto_repair.  The records may be this table's own,
  * from before it lost a partition, unless it is known to replace another table.  The keys are protected even if the
@@ -215,15 +226,13 @@ is_successor(const TkSentTable *table)
 static void
 warn_of_earlier_records(const TkSentTable *table, List *members)
 {
-	TkWarning	warning = {.kind = TK_WARNING_REPLACED,.table = table->relid,.members = members};
+	TkWarning	warning = describe_earlier_records(table, members);
 
 	if (tk_is_inheriting(table->d->pipeline_id))
 		return;					/* the notes tell whose the records are */
 	tk_keep_keys(table->d, table->relid, TK_LOSS_TABLE);
 	if (!is_successor(table))
 		tk_keep_keys_of_members(table->d, table->relid, table->entry);
-	warning.reason = psprintf("table %s gets a topic that has records already, perhaps with keys that the table lacks",
-							  tk_qualified_name(table->relid));
 	if ((table->operations & TK_OP_DELETE) != 0)
 		tk_warn(table->d, &warning);
 }
@@ -371,15 +380,35 @@ tk_warn_of_repeated_events(const TkDefinition *d, Oid relid, bool created)
 	tk_warn(d, &warning);
 }
 
+/*
+ * Warns a table whose topic had records before this pipeline's first one, as that of a second shard has.  Their offsets
+ * protect these records one by one (verify/protected_keys.c), so no event is stored, which would keep our keys too.
+ */
+static void
+warn_of_earlier_writer(const TkSentTable *table)
+{
+	TkWarning	warning = describe_earlier_records(table, TK_PRESUMED_USE);
+
+	warning.loses_no_rows = true;
+	if ((table->operations & TK_OP_DELETE) != 0)
+		tk_warn(table->d, &warning);
+}
+
 /* With "confirm": "kafka" an heir knows the history of a lost pipeline's topic from the notes and the slot. */
 void
 tk_warn_at_first_start(const TkSentTable *table, TkTopicUse use)
 {
 	const char *topic = tk_topic_of_table(table->d, table->relid, table->entry);
-	bool		knows_history = tk_is_inheriting(table->d->pipeline_id) && tk_confirms_kafka() &&
-	tk_find_written_topic(table->d, topic) != NULL;
+	bool		is_heir = tk_is_inheriting(table->d->pipeline_id);
+	bool		is_written = tk_find_written_topic(table->d, topic) != NULL;
 
-	if (use == TK_TOPIC_USED && !knows_history)
+	if (use == TK_TOPIC_USED && !is_heir && !is_written && !is_abandoned(table->d, topic) &&
+		!tk_has_topic_of_original(table->d, table->relid))
+	{
+		warn_of_earlier_writer(table);
+		return;
+	}
+	if (use == TK_TOPIC_USED && !(is_heir && is_written && tk_confirms_kafka()))
 		tk_keep_keys(table->d, table->relid, TK_LOSS_HISTORY);
 	if (is_abandoned(table->d, topic))
 		warn_of_absence(table, TK_PRESUMED_USE);

@@ -11,6 +11,9 @@
  *   Before the worker commits that record, it stores the end offsets of the topic's partitions in kafka.written_topic.
  *
  * - Its record is not provably the pipeline's (writers.c).
+ *
+ * kafka.repair() with delete_stale has none of these limits.  But it too keeps the keys of another pipeline that is
+ * still running, because the hints of a shard's warnings propose that call.
  */
 #include "postgres.h"
 
@@ -22,6 +25,7 @@
 #include "protocol/pipeline.h"
 #include "topics/topic_history.h"
 #include "verify/keys.h"
+#include "verify/other_pipelines.h"
 #include "verify/protected_keys.h"
 #include "verify/reading.h"
 #include "verify/writers.h"
@@ -112,14 +116,23 @@ tk_has_old_key_form(const TkComparison *c, const TkItem *record)
 	return (record->flags & TK_ITEM_FORMER_KEY) != 0 || (c->nkey_forms > 0 && !is_present_form(c, hash_form(record)));
 }
 
+bool
+tk_is_earlier_record(const TkComparison *c, const TkItem *record)
+{
+	return c->keeps_all_keys || tk_item_offset(record) < tk_offset_in(&c->first_offsets, tk_item_partition(record));
+}
+
 const char *
 tk_explain_protection(TkComparison *c, const TkItem *record)
 {
 	if (c->writers == NULL)
 		return NULL;
+	if (!c->request->automatic)
+		return !tk_is_own_record(c, record) && tk_find_other_pipeline(c) == TK_OTHER_LIVING ?
+			"stale keys stay, because another pipeline that is still running has written to the topic" : NULL;
 	if (tk_has_old_key_form(c, record))
 		return TK_OLD_KEYS_STAY;
-	if (c->keeps_all_keys || tk_item_offset(record) < tk_offset_in(&c->first_offsets, tk_item_partition(record)))
+	if (tk_is_earlier_record(c, record))
 		return "stale keys stay, because the topic may have their only copy: "
 			"it had them before the pipeline's first record there, as after a restore or from another producer";
 	if (!tk_is_own_record(c, record))

@@ -17,6 +17,9 @@ extern void tk_note_key_form(TkComparison *c, const TkItem *row);
 /* Returns why the key of this record must stay, or NULL. */
 extern const char *tk_explain_protection(TkComparison *c, const TkItem *record);
 
+/* Was the record in the topic before the pipeline's first one? */
+extern bool tk_is_earlier_record(const TkComparison *c, const TkItem *record);
+
 /* Has the record's key other fields, or values of other types, than the keys of the table's rows? */
 extern bool tk_has_old_key_form(const TkComparison *c, const TkItem *record);
 

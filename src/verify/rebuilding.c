@@ -7,6 +7,7 @@
  *
  *	a leftover that						is
  *	another producer has written		a sign of a shared topic, if it follows the pipeline's own records
+ *	another pipeline may have written	never removed, unless that is silent and the caller permits it
  *	may be the only copy of its row		removed only with the caller's permission
  *	has other key columns or types		removed without a delete, because its row may live on under a new key
  *	is any other						deleted, as by kafka.repair()
@@ -18,6 +19,7 @@
 
 #include "protocol/pipeline.h"
 #include "registry/verify_progress.h"
+#include "verify/other_pipelines.h"
 #include "verify/protected_keys.h"
 #include "verify/rebuilding.h"
 #include "verify/writers.h"
@@ -34,6 +36,13 @@ tk_load_archiving(TkComparison *c)
 	tk_load_protections(c);
 }
 
+/* Must the records of the topic's other writers stay?  A pipeline that is silent may only be down. */
+static bool
+may_have_other_owner(const TkComparison *c)
+{
+	return tk_find_other_pipeline(c) > (c->request->delete_archived ? TK_OTHER_SILENT : TK_OTHER_NONE);
+}
+
 bool
 tk_judge_leftover(TkComparison *c, const TkItem *record)
 {
@@ -45,8 +54,14 @@ tk_judge_leftover(TkComparison *c, const TkItem *record)
 		c->alien_records++;
 		return false;
 	}
+	if (!is_own && may_have_other_owner(c))
+	{
+		c->found.not_ours++;
+		return false;
+	}
 	if (!c->request->delete_archived &&
-		(c->may_have_archive || !is_own || c->stale_records == NULL || (record->flags & TK_ITEM_OTHER_SOURCE) != 0))
+		(c->may_have_archive || !is_own || tk_is_earlier_record(c, record) || c->stale_records == NULL ||
+		 (record->flags & TK_ITEM_OTHER_SOURCE) != 0))
 	{
 		c->found.protected_keys++;
 		return false;
@@ -73,6 +88,41 @@ refuse_rebuild(const TkComparison *c, int sqlstate, const char *detail, const ch
 			 errhint("%s", hint)));
 }
 
+/* Refuses a topic that has records of others.  No hint proposes to remove them. */
+static void
+refuse_shared_topic(const TkComparison *c, const char *detail)
+{
+	refuse_rebuild(c, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE, psprintf("Topic \"%s\" %s", c->topic, detail),
+				   psprintf("Give the table a topic of its own: %s.",
+							tk_propose_table_options(tk_pipeline->definition, c->relid, "{\"topic\": \"<topic>\"}")));
+}
+
+/* Does the pipeline from whose dump this one was restored still run?  Its rows have the same keys as ours. */
+static bool
+has_living_original(const TkComparison *c)
+{
+	bool		has_original;
+
+	SPI_connect();
+	has_original = tk_has_topic_of_original(tk_pipeline->definition, c->relid);
+	SPI_finish();
+	return has_original && tk_find_other_pipeline(c) == TK_OTHER_LIVING;
+}
+
+/* Says why the leftovers of another writer must stay. */
+static const char *
+describe_other_owner(const TkComparison *c)
+{
+	TkOtherPipeline other = tk_find_other_pipeline(c);
+
+	if (other == TK_OTHER_LIVING)
+		return "is shared: another pipeline that is still running has rows there, and a rebuild would remove them.";
+	return psprintf("may be shared: it has rows of %s. "
+					"If that is gone for good, see \"Rebuild a topic\" in the manual.",
+					other == TK_OTHER_SILENT ? "another pipeline, whose server doesn't answer" :
+					"another writer with transactions, which may be a pipeline that can't be asked");
+}
+
 void
 tk_check_rebuilding(TkComparison *c)
 {
@@ -81,11 +131,10 @@ tk_check_rebuilding(TkComparison *c)
 	if (c->outdated)
 		return;
 	if (c->alien_records > 0)
-		refuse_rebuild(c, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					   psprintf("Topic \"%s\" is shared: " INT64_FORMAT " of its records are from another table, "
-								"server or program, and a rebuild would remove them.", c->topic, c->alien_records),
-					   psprintf("Give the table a topic of its own: %s.",
-								tk_propose_table_options(d, c->relid, "{\"topic\": \"<topic>\"}")));
+		refuse_shared_topic(c, psprintf("is shared: " INT64_FORMAT " of its records are from another table, "
+										"server or program, and a rebuild would remove them.", c->alien_records));
+	if (c->found.not_ours > 0 || (c->no_verdict == NULL && has_living_original(c)))
+		refuse_shared_topic(c, describe_other_owner(c));
 	if (c->no_verdict != NULL)
 		return;
 	if (c->lacks_rows)

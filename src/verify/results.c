@@ -263,8 +263,11 @@ settle_warnings(const TkComparison *c)
 	/*
 	 * Only a call of kafka.repair() shows that the keys can't be deleted, because auto_repair spares more keys.
 	 */
-	if (c->request->delete_stale && !c->request->automatic && !c->resent && !c->lacks_rows)
-		replace_hints(c, tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE) & ~kinds, NULL, NULL);
+	if (!c->request->delete_stale || c->request->automatic || c->resent || c->lacks_rows)
+		return;
+	replace_hints(c, tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE) & ~kinds, "dismiss",
+				  c->found.protected_keys == 0 ? NULL :
+				  "The keys that are left may be those of another pipeline in this topic, so let consumers keep them.");
 }
 
 /* When a repair has done all that it can about keys that may have expired, only the consumers can do the rest. */

@@ -434,7 +434,7 @@ visit_stored_members(TkComparison *c, bool reads)
 	check_automatic_repair(c);
 	if (members != NIL && c->request->rebuild)
 		tk_load_archiving(c);
-	else if (members != NIL && c->request->automatic && c->request->delete_stale)
+	else if (members != NIL && c->request->delete_stale)
 		tk_load_protections(c);
 	if (tk_carries_rows(c->request))
 		tk_load_carriers(c);

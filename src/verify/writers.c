@@ -27,6 +27,7 @@
 #include "own_catalog/rows.h"
 #include "protocol/pipeline.h"
 #include "protocol/pool.h"
+#include "topics/producers.h"
 #include "topics/topic_history.h"
 #include "verify/writers.h"
 
@@ -54,17 +55,10 @@ typedef struct TkWriters
 
 static const TkKafkaWait patience = {ANSWER_MS, tk_is_interrupt_pending};
 
-static bool
-is_own_producer(const TkWriters *writers, int64 id)
+bool
+tk_is_own_producer(const TkComparison *c, int64 id)
 {
-	const ListCell *lc;
-
-	foreach(lc, writers->producers)
-	{
-		if (*(const int64 *) lfirst(lc) == id)
-			return true;
-	}
-	return false;
+	return c->writers != NULL && tk_has_producer(c->writers->producers, id);
 }
 
 static void
@@ -72,8 +66,8 @@ add_producer(TkWriters *writers, int64 id)
 {
 	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
 
-	if (id != TK_NO_PRODUCER && !is_own_producer(writers, id))
-		writers->producers = lappend(writers->producers, memcpy(palloc(sizeof(id)), &id, sizeof(id)));
+	if (id != TK_NO_PRODUCER)
+		writers->producers = tk_add_producer(writers->producers, id);
 	MemoryContextSwitchTo(caller);
 }
 
@@ -143,7 +137,7 @@ note_run(TkWriters *writers, OwnOffsets *own, const TkBatchRun *run)
 {
 	bool		was_open = own->is_open;
 
-	own->is_open = is_own_producer(writers, run->producer_id);
+	own->is_open = tk_has_producer(writers->producers, run->producer_id);
 	writers->has_others |= !own->is_open;
 	if (!own->is_open)
 		return;

@@ -13,6 +13,9 @@ extern void tk_load_own_producers(TkComparison *c);
 /* Is the record provably the pipeline's, and does its key concern no other database?  It may read the whole topic. */
 extern bool tk_is_own_record(TkComparison *c, const TkItem *record);
 
+/* Is this known as one of the pipeline's producers?  That function may have learnt of more. */
+extern bool tk_is_own_producer(const TkComparison *c, int64 id);
+
 /* After that function: has another producer written the record, although the pipeline was using its partition? */
 extern bool tk_has_interloper(const TkComparison *c, const TkItem *record);
 

@@ -16,6 +16,8 @@
  * The thread also asks for the settings by which records are refused before they are sent.  These matter for topics
  * without a record too, because that may be the reason why they have none.
  *
+ * If the settings show the short segment.ms of a rebuild that was cut off, the worker resets it.
+ *
  * Between these polls the thread asks only whether Kafka answers and where the partitions end, for blockages.c.
  */
 #include "postgres.h"
@@ -26,10 +28,12 @@
 #include "utils/builtins.h"
 #include "utils/hsearch.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/uuid.h"
 
 #include "base/failpoint.h"
 #include "emit/topics.h"
+#include "kafka/wire/kafka_admin.h"
 #include "kafka/wire/kafka_markers.h"
 #include "kafka/wire/kafka_segments.h"
 #include "kafka/wire/kafka_topic_ids.h"
@@ -39,6 +43,7 @@
 #include "protocol/watermarks.h"
 #include "publishing/sent_table.h"
 #include "tables/table_topic.h"
+#include "topics/short_segments.h"
 #include "worker/blockages.h"
 #include "worker/topic_ids.h"
 #include "worker/topic_warnings.h"
@@ -334,6 +339,13 @@ note_moves(const TkTopicId *answers, int n)
 	pfree((void *) moved.names);
 }
 
+/* Is kafka.rebuild() at work on one of the pipeline's topics? */
+static bool
+is_rebuilding(void)
+{
+	return tk_pipeline->entry->verifying.verifier != 0 && tk_pipeline->entry->verifying.rebuild;
+}
+
 /* Returns the questions about all written topics, in memory that outlasts transactions and has room for more. */
 static TkTopicId *
 list_questions(int *n, int more)
@@ -341,7 +353,7 @@ list_questions(int *n, int more)
 	long		count = written != NULL ? hash_get_num_entries(written) : 0;
 	TkTopicId  *ids = MemoryContextAllocZero(tk_pipeline->context, (count + more + 1) * sizeof(TkTopicId));
 	HASH_SEQ_STATUS status;
-	const WrittenTopic *topic;
+	WrittenTopic *topic;
 
 	*n = 0;
 	if (count == 0)
@@ -349,6 +361,9 @@ list_questions(int *n, int more)
 	hash_seq_init(&status, written);
 	while ((topic = hash_seq_search(&status)) != NULL)
 	{
+		/* A rebuild needs that ACL, so somebody may just have granted it. */
+		if (is_rebuilding())
+			topic->config_denied = false;
 		ids[*n].topic = topic->name;
 		ids[*n].is_written = true;
 		ids[(*n)++].config_denied = topic->config_denied;
@@ -492,6 +507,41 @@ find_interval_us(void)
 	return (ms > 0 ? Max(ms, 1000) : REFRESH_MS) * 1000;
 }
 
+/* Takes back the short segment.ms, unless a rebuild still needs it.  After a failure the next poll tries again. */
+static void
+reset_segment_time(const TkTopicId *answer)
+{
+	static const TkKafkaWait second = {1000, NULL};
+	MemoryContext context;
+	MemoryContext caller;
+	TkTopicSpec spec;
+	TkKafkaError error;
+	int64		ms;
+
+	if (is_rebuilding() && tk_pipeline->entry->verifying.phase == TK_PHASE_ALTERING)
+		return;
+	tk_transaction_begin();
+	ms = tk_find_usual_segment_time(tk_pipeline->definition, answer->topic, &answer->settings);
+	(void) tk_catalog_commit();
+	if (ms == TK_SHORT_SEGMENT_MS)
+		return;
+	context = AllocSetContextCreate(tk_pipeline->context, "transactional_kafka segment time", ALLOCSET_SMALL_SIZES);
+	caller = MemoryContextSwitchTo(context);
+	spec = tk_make_segment_spec(ms);
+	if (tk_rpc_alter_topic(rpc, answer->topic, &spec, false, &second, &error) == TK_KAFKA_OK)
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" has reset the short segment.ms that a rebuild had left on topic \"%s\"",
+						NameStr(tk_pipeline->entry->name), answer->topic)));
+	else
+		ereport(WARNING,
+				(errmsg("pipeline \"%s\" could not reset the short segment.ms that a rebuild has left on "
+						"topic \"%s\": %s",
+						NameStr(tk_pipeline->entry->name), answer->topic, error.message),
+				 errdetail("The topic gets up to two segments a second in each partition.")));
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(context);
+}
+
 /* Acts on the answers, and frees them.  The next start stops if Kafka would delete the pipeline's position. */
 static void
 take_answers(TkTopicId *ids, int n)
@@ -505,6 +555,8 @@ take_answers(TkTopicId *ids, int n)
 	}
 	for (int i = 0; i < n; i++)
 	{
+		if (ids[i].settings.segment_ms == TK_SHORT_SEGMENT_MS)
+			reset_segment_time(&ids[i]);
 		if (ids[i].settings.deletes && strcmp(ids[i].topic, tk_pipeline->progress_topic) == 0)
 			tk_restart("the cleanup.policy of progress topic \"%s\" has changed", ids[i].topic);
 	}

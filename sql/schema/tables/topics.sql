@@ -16,6 +16,7 @@ CREATE TABLE kafka.written_topic (
 	producers_cluster text,				-- the cluster that has given them these ids
 	expires boolean,				-- its records had a retention when it was last asked about; NULL = not known
 	rebuilt_offsets bigint[],			-- the records from here on are the whole table; NULL = it was never rebuilt
+	segment_ms bigint,				-- its segment.ms before a rebuild last shortened that; 0 = the default
 	PRIMARY KEY (pipeline_id, topic)
 );
 CREATE INDEX ON kafka.written_topic (topic);

@@ -3,7 +3,8 @@
  *	  The requests that our own connections send, and the choice of their versions.
  *
  * Other implementations of Kafka lack new versions, and hosted brokers drop old ones.  So each connection chooses from
- * its broker's ranges.  Every Apache Kafka from 3.0 to 4.4 knows the preferred versions.
+ * its broker's ranges.  Every Apache Kafka from 3.0 to 4.4 knows the preferred versions, except that share
+ * groups and their request came with 4.1.
  *
  * These limits must stay:
  *
@@ -26,7 +27,7 @@ const TkApi tk_api_list_offsets = {"ListOffsets", 2, 2, 9, 2, 6, TK_BUFFER_MAX};
 const TkApi tk_api_metadata = {"Metadata", 3, 4, 12, 4, 9, LARGE};
 const TkApi tk_api_metadata_epochs = {"Metadata", 3, 4, 12, 7, 9, TK_BUFFER_MAX};
 const TkApi tk_api_metadata_ids = {"Metadata", 3, 4, 12, 10, 9, TK_BUFFER_MAX};
-const TkApi tk_api_offset_fetch = {"OffsetFetch", 9, 3, 6, 5, 6, LARGE};
+const TkApi tk_api_offset_fetch = {"OffsetFetch", 9, 3, 8, 8, 6, TK_BUFFER_MAX};
 const TkApi tk_api_find_coordinator = {"FindCoordinator", 10, 1, 3, 2, 3, SMALL};
 const TkApi tk_api_list_groups = {"ListGroups", 16, 1, 4, 4, 3, TK_BUFFER_MAX};
 const TkApi tk_api_sasl_handshake = {"SaslHandshake", 17, 1, 1, 1, NEVER, SMALL};
@@ -42,6 +43,7 @@ const TkApi tk_api_create_partitions = {"CreatePartitions", 37, 0, 3, 1, 2, SMAL
 const TkApi tk_api_alter_configs = {"IncrementalAlterConfigs", 44, 0, 1, 1, 1, SMALL};
 const TkApi tk_api_describe_transactions = {"DescribeTransactions", 65, 0, 0, 0, 0, LARGE};
 const TkApi tk_api_list_transactions = {"ListTransactions", 66, 0, 0, 0, 0, TK_BUFFER_MAX};
+const TkApi tk_api_share_offsets = {"DescribeShareGroupOffsets", 90, 0, 1, 0, 0, TK_BUFFER_MAX};
 
 TkDialect
 tk_dialect(const TkApi *api, int16_t version)

@@ -45,6 +45,7 @@ extern const TkApi tk_api_describe_transactions;
 extern const TkApi tk_api_list_transactions;
 extern const TkApi tk_api_offset_fetch;
 extern const TkApi tk_api_list_groups;
+extern const TkApi tk_api_share_offsets;
 extern const TkApi tk_api_delete_records;
 extern const TkApi tk_api_create_partitions;
 extern const TkApi tk_api_alter_configs;

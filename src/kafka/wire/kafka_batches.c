@@ -13,6 +13,7 @@
 #define SCAN_BYTES (4 * 1024 * 1024)
 
 #define BATCH_MAGIC 2			/* older formats have no producer id */
+#define TRANSACTIONAL_BATCH 0x10
 #define CONTROL_BATCH 0x20		/* the attribute of a transaction marker */
 
 void
@@ -88,20 +89,22 @@ read_batch(TkAnswer *batches, TkBatchRun *run, bool *is_marker)
 	int32_t		size = tk_get_i32(batches);
 	TkAnswer	header = *batches;
 	const char *magic;
+	int			attributes = 0;
 	int32_t		last = 0;
 
 	(void) tk_get_i32(&header); /* leader epoch */
 	magic = tk_get_bytes(&header, 1);
 	run->producer_id = TK_NO_PRODUCER;
-	*is_marker = false;
 	if (magic != NULL && *magic == BATCH_MAGIC)
 	{
 		(void) tk_get_i32(&header); /* checksum */
-		*is_marker = (tk_get_i16(&header) & CONTROL_BATCH) != 0;
+		attributes = tk_get_i16(&header);
 		last = tk_get_i32(&header);
 		(void) tk_get_bytes(&header, 16);	/* timestamps */
-		run->producer_id = tk_get_i64(&header);
+		if ((attributes & TRANSACTIONAL_BATCH) != 0)
+			run->producer_id = tk_get_i64(&header);
 	}
+	*is_marker = (attributes & CONTROL_BATCH) != 0;
 	if (header.bad || size < header.at - batches->at || first < 0 || last < 0 || first >= INT64_MAX - last)
 		return false;
 	run->first = first;

@@ -18,7 +18,7 @@ typedef struct TkBatchRun
 {
 	int64_t		first;
 	int64_t		end;
-	int64_t		producer_id;	/* or TK_NO_PRODUCER */
+	int64_t		producer_id;	/* TK_NO_PRODUCER: they are in no transaction, and so no pipeline's */
 } TkBatchRun;
 
 typedef struct TkBatchScan

@@ -63,7 +63,7 @@ write_request(TkQuestion *q, const void *metadata)
 	static const char no_id[TK_TOPIC_ID_SIZE] = {0};
 	const TkMetadata *m = metadata;
 
-	tk_question_count(q, count_names(m));
+	tk_question_count(q, m->all_names != NULL ? -1 : count_names(m));
 	for (int i = 0; i < count_names(m); i++)
 	{
 		if (q->dialect.version >= TOPIC_IDS)
@@ -166,22 +166,28 @@ read_partitions(const Reader *r, int index)
 	}
 }
 
-/* An answer that names another topic is bad. */
+/* Reads one topic of the answer.  An answer that names a topic that wasn't asked for is bad. */
 static void
 read_topic(const Reader *r)
 {
+	TkMetadata *m = r->metadata;
 	int			code = tk_get_i16(r->answer);
 	size_t		len;
 	const char *name = tk_get_string(r->answer, &len);
-	int			index = tk_find_listed_topic(r->metadata->names, name, len);
+	int			index = m->all_names != NULL ? 0 : tk_find_listed_topic(m->names, name, len);
 	const char *id = r->answer->dialect.version >= TOPIC_IDS ? tk_get_bytes(r->answer, TK_TOPIC_ID_SIZE) : NULL;
 
-	r->answer->bad |= index < 0;
+	r->answer->bad |= index < 0 || name == NULL;
 	if (r->answer->bad)
 		return;
-	r->metadata->topics[index].code = code;
+	if (m->all_names != NULL)
+	{
+		tk_buffer_append(m->all_names, name, len);
+		tk_buffer_append(m->all_names, "", 1);
+	}
+	m->topics[index].code = code;
 	if (id != NULL && code == 0)
-		memcpy(r->metadata->topics[index].id, id, TK_TOPIC_ID_SIZE);
+		memcpy(m->topics[index].id, id, TK_TOPIC_ID_SIZE);
 	(void) tk_get_bytes(r->answer, 1);	/* is it internal? */
 	read_partitions(r, index);
 	if (r->answer->dialect.version >= PERMISSIONS)
@@ -223,7 +229,9 @@ read_metadata(TkAnswer *answer, void *reader)
 	read_brokers(r);
 	read_cluster(r);
 	m->controller = tk_get_i32(answer);
-	if (tk_get_count(r->answer, 9) != n)
+	if (m->all_names != NULL)
+		n = tk_get_count(r->answer, 9);
+	else if (tk_get_count(r->answer, 9) != n)
 		answer->bad = true;
 	for (int i = 0; i < n && m->topics != NULL && !answer->bad; i++)
 		read_topic(r);
@@ -246,6 +254,8 @@ tk_metadata_ask(TkCall *call, void *metadata)
 	tk_metadata_free(m);
 	if (m->ends != NULL)
 		m->ends->n = 0;
+	if (m->all_names != NULL)
+		tk_buffer_take_back(m->all_names, 0);
 	step = tk_call_ask(call, &request);
 	if (step != TK_STEP_DONE || (m->nbrokers > 0 && !reader.impossible))
 		return step;

@@ -28,6 +28,7 @@ typedef struct TkMetadata
 	/* The question */
 	const TkApi *api;			/* tk_api_metadata, or one of its variants */
 	const TkTopicList *names;	/* NULL: only the brokers */
+	TkBuffer   *all_names;		/* instead of "names": receives those of all topics, each with a terminator */
 	const char *transactional_id;	/* its coordinator is asked; NULL: any broker */
 	TkPartitionEnds *ends;		/* receives the partitions and their leaders; may be NULL */
 

@@ -67,6 +67,16 @@ tk_rpc_topic_ids(TkRpc *rpc, TkTopicId *ids, int n, const TkKafkaWait *wait, TkK
 	return status;
 }
 
+TkKafkaStatus
+tk_rpc_topic_names(TkRpc *rpc, TkBuffer *names, const TkKafkaWait *wait, TkKafkaError *error)
+{
+	TkMetadata	m = {.api = &tk_api_metadata_ids,.all_names = names};
+	TkKafkaStatus status = tk_call_run(rpc, "listing topics", tk_metadata_ask, &m, wait, error);
+
+	tk_metadata_free(&m);
+	return names->failed ? tk_fail(error, TK_KAFKA_FATAL, TK_CAUSE_OUT_OF_MEMORY, 0, "out of memory") : status;
+}
+
 /* Asks for the settings of the next topics from *next on.  Returns false if Kafka doesn't answer. */
 static bool
 ask_for_settings(const TkTopicPoll *poll, int *next, const TkKafkaWait *wait)

@@ -12,6 +12,7 @@
 
 #include "kafka/wire/kafka_survey.h"
 #include "kafka/wire/kafka_topics.h"
+#include "records/buffer.h"
 
 typedef struct TkTopicId
 {
@@ -45,6 +46,9 @@ typedef struct TkTopicPoll
 
 /* Sorts the array by its topics, of which none may repeat, and fills in the rest if it returns OK. */
 extern TkKafkaStatus tk_rpc_topic_ids(TkRpc *rpc, TkTopicId *ids, int n, const TkKafkaWait *wait, TkKafkaError *error);
+
+/* Replaces the buffer's contents by the names of all topics that we may see, each with a terminator. */
+extern TkKafkaStatus tk_rpc_topic_names(TkRpc *rpc, TkBuffer *names, const TkKafkaWait *wait, TkKafkaError *error);
 
 /*
  * Starts the thread, and returns false if that fails.  The poll, its array and the names must stay until tk_end_poll()

@@ -8,7 +8,7 @@ use Exporter qw(import);
 use KafkaRequest ();
 use TransactionalKafka;
 
-our @EXPORT_OK = qw(commit_offsets commit_all_read list_ops call_rebuild await_notice);
+our @EXPORT_OK = qw(commit_offsets commit_all_read start_share_group list_ops call_rebuild await_notice);
 
 # commit_offsets($broker, $group, $topic, partition => offset, ...). A new broker first creates its topic of offsets.
 sub commit_offsets
@@ -33,6 +33,24 @@ sub commit_all_read
 
 	return commit_offsets($broker, $group, $topic,
 		map { $_->{partition} => $_->{offset} + 1 } consume($topic, broker => $broker));
+}
+
+# Makes a share group that begins at offset 0 of partition 0 (AlterShareGroupOffsets). Returns false if the broker has no
+# such groups, as before Kafka 4.2.
+sub start_share_group
+{
+	my ($broker, $group, $topic) = @_;
+	my %highest = unpack 'x2 l>/(s> x2 s>)', KafkaRequest::call($broker, 18, 0, '');
+	my $request = pack 'C a* C C a* C l> q> x3', length($group) + 1, $group, 2, length($topic) + 1, $topic, 2, 0, 0;
+
+	return 0 if ($highest{90} // 0) < 1;
+	wait_until
+	{
+		KafkaRequest::call($broker, 10, 0, pack 'n/a*', $group);
+		!unpack 'x4 s>', KafkaRequest::call($broker, 91, 0, $request, 1);
+	}
+	"share group $group";
+	return 1;
 }
 
 # Returns the op and key of each record, sorted, as "r1 r2 d3 -3". A tombstone has "-".

@@ -3,9 +3,10 @@ use strict;
 use warnings;
 
 use AutoRepair;
-use Clones qw(forget_original);
+use Clones qw(await_sentry forget_original);
 use Hints qw(follow_hint);
 use IPC::Run ();
+use Rebuild qw(call_rebuild list_ops);
 use Test::More;
 use TransactionalKafka;
 use Verify qw(plant);
@@ -47,6 +48,52 @@ subtest 'two shards have the same names for their pipeline, database and table' 
 	warnings_become($eu, "orders truncated: $others", 'the warning of a TRUNCATE stays, and says why');
 	is(list_deleted('shards.public.orders'), '{"id":1} {"id":3}', 'the shard deletes only the keys that it wrote last');
 	query($_, q(CALL kafka.drop_pipeline('shards', force => true); DROP TABLE orders)) foreach $eu, $us;
+};
+
+subtest 'a shard that starts later' => sub {
+	my $topic = 'later.public.orders';
+	my $shared = qr/ERROR.*is shared: another pipeline that is still running.*HINT:  Give the table a topic of its own/s;
+
+	foreach my $shard ([ $eu, '(1), (2)' ], [ $us, '(3), (4)' ])
+	{
+		query($shard->[0], "CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES $shard->[1]");
+		create_pipeline($shard->[0], 'later', tables => ['orders'], options => { topic_partitions => 1 });
+	}
+	warnings_become($us, qr/^orders replaced: stale keys stay/, 'the later shard is warned of the earlier records');
+	query($us, q(SELECT kafka.dismiss_warnings('later'); TRUNCATE orders));
+	warnings_become($us, qr/^orders truncated: .* before the pipeline's first record/, 'the warning of its TRUNCATE stays');
+	is(list_deleted($topic), '{"id":3} {"id":4}', 'its TRUNCATE deletes its own keys, and no others');
+
+	follow_hint($us, query($us, 'SELECT hint FROM kafka.warnings'), [qr/repair/]);
+	like(query($us, 'SELECT reason FROM kafka.verifications'), qr/another pipeline that is still running/,
+		"the hint's repair keeps the keys of the other shard");
+	like(query($us, 'SELECT hint FROM kafka.warnings'), qr/let consumers keep them\. Then SELECT kafka.dismiss_warnings/,
+		'the next hint proposes no rebuild');
+	like(call_rebuild($us, q('later', 'orders')), $shared, 'a rebuild is refused');
+	query($eu, q(CALL kafka.pause('later')));
+	await_sentry($eu, 'later');
+	like(call_rebuild($us, q('later', 'orders', true, true)), $shared, 'no argument lets it remove the rows of a paused shard');
+
+	query($eu, q(CALL kafka.drop_pipeline('later', force => true); DROP TABLE orders));
+	my $refusal = call_rebuild($us, q('later', 'orders'));
+	like($refusal, qr/ERROR.*another pipeline, whose server doesn't answer/s, 'a silent shard may only be down');
+	unlike($refusal, qr/delete_archived/, 'the hint does not propose to remove its rows');
+	is(list_ops($topic), '-3 -4 d3 d4 r1 r2 r3 r4', 'no call has touched the rows of the other shard');
+	like(call_rebuild($us, q('later', 'orders', delete_archived => true)), qr/stale keys deleted: 2/,
+		'the caller can vouch that a silent shard is gone');
+	query($us, q(CALL kafka.drop_pipeline('later', force => true); DROP TABLE orders));
+};
+
+subtest 'a shard whose progress topic is unknown' => sub {
+	foreach my $shard ([ $eu, 1, { progress_topic => 'hidden-position' } ], [ $us, 2, {} ])
+	{
+		query($shard->[0], "CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES ($shard->[1])");
+		create_pipeline($shard->[0], 'hidden', tables => ['orders'], options => $shard->[2]);
+	}
+	like(call_rebuild($us, q('hidden', 'orders', true, true)), qr/ERROR.*may be a pipeline that can't be asked/s,
+		'a rebuild refuses what it cannot judge');
+	is(list_ops('hidden.public.orders'), 'r1 r2', 'the rows of both shards stay');
+	query($_, q(CALL kafka.drop_pipeline('hidden', force => true); DROP TABLE orders)) foreach $eu, $us;
 };
 
 subtest 'the pipeline has got other producer ids, as after an idle week' => sub {
@@ -99,15 +146,17 @@ END
 };
 
 subtest 'a restored dump has the topic of its original' => sub {
-	query($eu, 'CREATE TABLE users (id int PRIMARY KEY); INSERT INTO users VALUES (1), (2)');
-	create_pipeline($eu, 'dumped', tables => ['users']);
-	IPC::Run::run([ 'pg_dump', $eu->connstr('postgres') ], '>', \my $dump) or die 'pg_dump has failed';
-	query($eu, q(CALL kafka.pause('dumped')));
-	query($us, 'CREATE DATABASE staging');
+	my %in = (database => 'staging');
+
+	query($_, 'CREATE DATABASE staging') foreach $eu, $us;
+	query($eu, 'CREATE TABLE users (id int PRIMARY KEY); INSERT INTO users VALUES (1), (2)', %in);
+	create_server($eu, %in);
+	create_pipeline($eu, 'dumped', tables => ['users'], %in);
+	IPC::Run::run([ 'pg_dump', $eu->connstr('staging') ], '>', \my $dump) or die 'pg_dump has failed';
+	query($eu, q(CALL kafka.pause('dumped')), %in);
 	$us->safe_psql('staging', $dump);
 	forget_original($us, 'staging');
 
-	my %in = (database => 'staging');
 	$us->psql('staging', q(SET client_min_messages = warning; CALL kafka.resume('dumped')), stderr => \my $told);
 	like($told, qr/HINT: .* new topic: SELECT/, 'resume() proposes a new topic');
 	unlike($told, qr/delete_stale/, 'resume() proposes no deletes');
@@ -118,6 +167,8 @@ subtest 'a restored dump has the topic of its original' => sub {
 	is(list_deleted('dumped.public.users'), '', 'the copy deletes no key, although it has written each of them last');
 	$us->psql('staging', q(SET client_min_messages = warning; CALL kafka.verify('dumped')), stderr => \$told);
 	like($told, qr/HINT: .* new topic: SELECT/, 'verify() proposes a new topic too');
+	$us->psql('staging', q(CALL kafka.rebuild('dumped', 'users', delete_archived => true)), stderr => \$told);
+	like($told, qr/is shared: another pipeline that is still running/, 'the copy cannot rebuild the topic of its original');
 
 	follow_hint($us, query($us, 'SELECT hint FROM kafka.warnings', %in), [qr/set_table/], %in);
 	query($us, 'INSERT INTO users VALUES (3)', %in);
