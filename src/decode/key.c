@@ -18,7 +18,7 @@
 #include "protocol/pipeline.h"
 #include "records/format/key_loss.h"
 #include "tables/children.h"
-#include "tables/copy_options.h"
+#include "tables/dated_entries.h"
 #include "tables/table_shape.h"
 #include "warnings/proposals.h"
 
@@ -93,8 +93,8 @@ tk_describe_variant(const TkRelation *shared, Relation root, Relation leaf, int 
 	}
 	if (shared->replica_identity == REPLICA_IDENTITY_FULL && leaf->rd_rel->relreplident != REPLICA_IDENTITY_FULL)
 		variant->replica_identity = REPLICA_IDENTITY_DEFAULT;
-	tk_choose_key(variant, tk_pipeline->definition,
-				  tk_date_entry(tk_table_entry(variant->relid), CurrentMemoryContext), root, leaf, operations);
+	tk_choose_key(variant, tk_pipeline->definition, tk_date_entry(tk_table_entry(variant->relid), variant), root, leaf,
+				  operations);
 	return tk_same_variant(variant, shared) ? NULL : variant;
 }
 

@@ -8,12 +8,11 @@
  * A publication decides under which name a row comes: that of its partition or that of
  * a table above.  So the masks of a table also hold for those above and below it.
  *
- * A new mask holds for all that is not sent yet.  One that was taken off still holds for
- * what had committed before, because personal data may have been removed in between.
- * So kafka.pipeline_table is marked as a catalog, and decoding reads it as it was when
- * the row was written.  A row that is older than the pipeline has the masks of its creation.
- * The same holds for the option column_rules, and kafka.dated_rules.  Hidden names count only as they were then,
- * because a new one changes no column that is sent.
+ * A new mask holds for all that is not sent yet, whatever name its column had then.
+ * One that was taken off still holds for what had committed before, because personal data may have been removed in
+ * between.  So kafka.pipeline_table is marked as a catalog, and decoding reads it as it was when the row was written.
+ * A row that is older than the pipeline has the masks of its creation.  The same holds for the option column_rules,
+ * and kafka.dated_rules.  Hidden names count only as they were then, because a new one changes no column that is sent.
  */
 #include "postgres.h"
 
@@ -36,6 +35,7 @@
 #include "protocol/pipeline.h"
 #include "records/value/mask.h"
 #include "tables/column_masks.h"
+#include "tables/dated_entries.h"
 #include "tables/name_memory.h"
 
 typedef struct MaskedTable
@@ -286,6 +286,7 @@ find_masks(MaskSet *set, Relation relation)
 	Oid			relid = RelationGetRelid(relation);
 	List	   *tables = NIL;
 	List	   *masks = NIL;
+	List	   *former = NIL;
 	MaskedTable *table;
 	ListCell   *lc;
 
@@ -313,8 +314,10 @@ find_masks(MaskSet *set, Relation relation)
 			MemoryContextSwitchTo(caller);
 		}
 		masks = list_concat(masks, table->masks);
+		if (set == &present)
+			former = list_concat(former, tk_list_former_masks(table->relid, table->masks));
 	}
-	return masks;
+	return list_concat(masks, former);
 }
 
 /* Returns a TkColumnMask for each column of the root. */
@@ -328,7 +331,7 @@ decide_masks(MaskSet *set, Relation root, const TkTableEntry *listing)
 
 	sources.masks = find_masks(set, root);
 	sources.own_masks = own != NULL ? list_length(own->masks) : 0;
-	if ((set->rules != NIL || tk_has_hidden_names(sources.d)) && (entry == NULL || !entry->outbox))
+	if ((set->rules != NIL || tk_has_hidden_names(sources.d)) && !tk_is_dated_outbox(entry))
 	{
 		sources.rules = set->rules;
 		sources.names = tk_list_ruled_names(tk_tables_above(list_make1_oid(relid)));

@@ -34,7 +34,7 @@
 #include "own_catalog/members.h"
 #include "protocol/pipeline.h"
 #include "tables/children.h"
-#include "tables/copy_options.h"
+#include "tables/dated_entries.h"
 #include "tables/generated_columns.h"
 #include "tables/hypertables.h"
 #include "tables/table_key.h"
@@ -223,8 +223,8 @@ describe_root(TkTable *table, Relation root, const TkPublished *published)
 	ReleaseTupleDesc(descriptor);
 	foreach(lc, watched)
 		watch_type(lfirst_oid(lc));
-	tk_choose_key(relation, tk_pipeline->definition,
-				  tk_date_entry(tk_table_entry(relation->relid), CurrentMemoryContext), root, root, 0);
+	tk_choose_key(relation, tk_pipeline->definition, tk_date_entry(tk_table_entry(relation->relid), relation), root,
+				  root, 0);
 	tk_plan_relation(relation, CurrentMemoryContext);
 
 	as_text = relation->outbox.routed || GetDatabaseEncoding() != PG_UTF8;
@@ -335,7 +335,7 @@ describe_partition(Description *description, Relation partition, Relation root)
 static bool
 has_hidden_key(const TkRelation *relation)
 {
-	const TkTableEntry *entry = tk_date_entry(tk_table_entry(relation->relid), CurrentMemoryContext);
+	const TkTableEntry *entry = tk_date_entry(tk_table_entry(relation->relid), relation);
 
 	for (int i = 0; relation->partition_by.incomplete && i < relation->ncolumns; i++)
 	{

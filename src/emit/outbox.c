@@ -103,7 +103,8 @@ address_record(TkDelivery *delivery, const TkChange *change)
 	const char *problem;
 	TkDiagnosis stop = TK_NO_CAUSE;
 
-	delivery->route = tk_outbox_route(delivery->id, delivery->relid, delivery->topic, &problem, &stop);
+	delivery->route = tk_outbox_route(delivery->id, delivery->relid, delivery->topic,
+									  tk_outbox_layout(change->relation)->own_topic, &problem, &stop);
 	if (stop.cause != TK_BECAUSE_NOTHING)
 		tk_stop_at_change(delivery->id, describe_value(change, TK_OUTBOX_ROUTE_BY), stop, problem);
 	if (delivery->route == NULL)

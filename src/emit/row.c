@@ -27,14 +27,19 @@
 #include "protocol/pipeline.h"
 #include "records/envelope/encode_delete.h"
 #include "records/envelope/encode_row.h"
-#include "tables/copy_options.h"
+#include "tables/dated_entries.h"
 #include "warnings/proposals.h"
 
 void
 tk_plan_relation(TkRelation *relation, MemoryContext context)
 {
-	const TkTableEntry *entry = tk_date_entry(tk_table_entry(relation->relid), context);
+	MemoryContext caller = MemoryContextSwitchTo(context);
+	const TkTableEntry *entry = tk_date_entry(tk_table_entry(relation->relid), relation);
+	TkRenames	renames = entry != NULL && entry->renames.n > 0 ? entry->renames : tk_pipeline->options->renames;
 	TkTopicName name;
+
+	renames = tk_date_renames(renames, relation);
+	MemoryContextSwitchTo(caller);
 
 	/* If the table can't have a topic, its first row says why.  So an empty table never disturbs a pipeline. */
 	(void) tk_table_topic(relation->relid, relation->schema, relation->table, &name);
@@ -51,7 +56,7 @@ tk_plan_relation(TkRelation *relation, MemoryContext context)
 		return;
 	relation->key_tag.field = name.key_tag.field;
 	relation->key_tag.value = name.key_tag.field != NULL ? MemoryContextStrdup(context, name.key_tag.value) : NULL;
-	relation->renames = entry != NULL && entry->renames.n > 0 ? entry->renames : tk_pipeline->options->renames;
+	relation->renames = renames;
 	tk_plan_records(relation, context);
 	if (entry != NULL && entry->partition_by != NIL)
 		tk_plan_partitions(relation, entry->partition_by, context);
@@ -104,7 +109,10 @@ propose_hashed_key(const TkRelation *relation)
 					tk_propose_hash(tk_pipeline->definition, relation->relid, tk_shown(relation->masked_key)));
 }
 
-/* Other tables refuse a replica identity that lacks a column of these options.  A relay's copy can't refuse it. */
+/*
+ * Other tables refuse a replica identity that lacks a column of these options.  A relay's copy can't refuse it.  A
+ * DELETE that is older than the option only gives a warning, as in other tables (decode/key.c).
+ */
 static TkTableTrouble
 find_unlogged_option(const TkRowChange *row)
 {
@@ -118,7 +126,8 @@ find_unlogged_option(const TkRowChange *row)
 		const char *option = is_key ? "key" : "partition_by";
 
 		if (row->change.old[column].kind != TK_VALUE_NULL || relation->columns[column].identity ||
-			!tk_is_loaded_copy(relation->relid) || !tk_has_option(tk_table_entry(relation->relid)->options, option))
+			!tk_is_loaded_copy(relation->relid) || !tk_has_option(tk_table_entry(relation->relid)->options, option) ||
+			!tk_has_named_column(tk_table_entry(relation->relid), option, relation->columns[column].name))
 			continue;
 		trouble.reason = psprintf("column \"%s\" of table \"%s.%s\" is not in its replica identity, "
 								  "but the option %s needs it",

@@ -1080,18 +1080,18 @@ tk_table_route(const TkChangeId *id, Oid relid, const char *schema, const char *
 
 /* Returns why the outbox must not write to the topic, as kafka.produce() must not; NULL: it may. */
 static const char *
-find_prohibition(Oid relid, const char *topic)
+find_prohibition(const char *topic, bool own_topic)
 {
 	if (tk_is_progress_topic(topic))
 		return psprintf("\"%s\" is a progress topic, which stores a pipeline's position", topic);
-	if (tk_pipeline->allowed_topics != NULL && tk_table_entry(relid)->layout->own_topic &&
-		!tk_is_topic_allowed(tk_pipeline->allowed_topics, topic))
+	if (tk_pipeline->allowed_topics != NULL && own_topic && !tk_is_topic_allowed(tk_pipeline->allowed_topics, topic))
 		return psprintf("\"%s\" is not among the allowed_topics of the pipeline's owner", topic);
 	return NULL;
 }
 
 TkTopicRoute *
-tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char **problem, TkDiagnosis *stop)
+tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, bool own_topic, const char **problem,
+				TkDiagnosis *stop)
 {
 	TkTopicRoute *route = route_entry(topic);
 	Oid			rival;
@@ -1106,7 +1106,7 @@ tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char *
 							tk_to_utf8(tk_qualified_name(relid)), topic);
 		return NULL;
 	}
-	*problem = find_prohibition(relid, topic);
+	*problem = find_prohibition(topic, own_topic);
 	if (*problem != NULL)
 		return NULL;
 

@@ -127,9 +127,10 @@ extern TkTopicRoute *tk_table_route(const TkChangeId *id, Oid relid, const char 
 /*
  * The same as tk_find_route() for a topic that a row of an outbox names.  NULL: no outbox may write to it.
  * *stop is set if that is a mistake of the definition, which stops the pipeline instead of making dead letters.
+ * own_topic: as in the layout by which the row names its topic.
  */
-extern TkTopicRoute *tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, const char **problem,
-									 TkDiagnosis *stop);
+extern TkTopicRoute *tk_outbox_route(const TkChangeId *id, Oid relid, const char *topic, bool own_topic,
+									 const char **problem, TkDiagnosis *stop);
 
 /* Makes sure that a topic exists, and keeps it for the pipeline's own records. */
 extern TkTopicRoute *tk_reserved_route(const char *topic);

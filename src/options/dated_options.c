@@ -36,7 +36,7 @@ typedef struct Holder
 	Oid			relid;
 	bool		has_left;
 	const char *topic;			/* NULL: it has none, or its options have to be parsed to tell */
-	Jsonb	   *options;		/* only in the list "naming" */
+	Jsonb	   *options;		/* only in the list "naming"; NULL: they are stored apart */
 } Holder;
 
 /* Lists of Holder */
@@ -89,10 +89,10 @@ add_holder(Holders *holders, int32 pipeline_id, Oid relid, Jsonb *options, bool 
 		holders->routed = lappend(holders->routed, holder);
 	if (options == NULL || tk_has_option(options, "mask"))
 		holders->masking = lappend(holders->masking, holder);
-	if (options != NULL &&
-		(tk_has_option(options, "key") || tk_has_option(options, "partition_by") || tk_has_option(options, "route")))
+	if (options == NULL ||
+		tk_has_option(options, "key") || tk_has_option(options, "partition_by") || tk_has_option(options, "route"))
 	{
-		holder->options = DatumGetJsonbPCopy(JsonbPGetDatum(options));
+		holder->options = options != NULL ? DatumGetJsonbPCopy(JsonbPGetDatum(options)) : NULL;
 		holders->naming = lappend(holders->naming, holder);
 	}
 	if (options != NULL && !has_left && tk_has_option(options, "where") &&
@@ -243,7 +243,9 @@ tk_dated_naming_options(int32 pipeline_id, Oid relid)
 {
 	const Holder *holder = find_holder(get_holders()->naming, pipeline_id, relid);
 
-	return holder != NULL ? DatumGetJsonbPCopy(JsonbPGetDatum(holder->options)) : tk_no_options();
+	if (holder == NULL)
+		return tk_no_options();
+	return holder->options != NULL ? DatumGetJsonbPCopy(JsonbPGetDatum(holder->options)) : NULL;
 }
 
 /* topic: NULL for all */

@@ -30,7 +30,10 @@ extern List *tk_tables_awaiting_rules(int32 pipeline_id);
 /* Returns a copy of the table's option "topic", or NULL. */
 extern char *tk_dated_topic(int32 pipeline_id, Oid relid);
 
-/* Returns a copy of the table's options if they have key, partition_by or route, and otherwise empty ones. */
+/*
+ * Returns a copy of the table's options if they have key, partition_by or route, and otherwise empty ones.  NULL: they
+ * are too long to be read by decoding.
+ */
 extern Jsonb *tk_dated_naming_options(int32 pipeline_id, Oid relid);
 
 /*

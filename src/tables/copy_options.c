@@ -3,11 +3,7 @@
  *	  Lets the options key, partition_by and outbox of a relay's copy follow RENAME COLUMN.
  *
  * Other tables refuse that command, but the source has committed it already.  So the stored options get the new name.
- *
- * A worker applies the present options to all unsent changes, because that lets set_table() end a stop.  But a change
- * has the names of its own time, and a name may have passed to another column since.  So the worker translates the
- * names by their columns' numbers.  If a column or the table is missing at either time, the change gets the option that
- * the table had when the change was made.
+ * Older unsent changes keep their names, which dated_entries.c translates.
  */
 #include "postgres.h"
 
@@ -17,29 +13,16 @@
 #include "catalog/pg_attribute.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
-#include "utils/hsearch.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "options/dated_options.h"
 #include "options/option_values.h"
 #include "own_catalog/members.h"
-#include "own_catalog/relay_copies.h"
 #include "tables/copy_options.h"
 #include "tables/table_key.h"
 
-typedef struct Copy
-{
-	Oid			relid;			/* hash key */
-	int32		pipeline_id;
-	List	   *columns;		/* the names by number that its loaded options mean; NIL: unknown */
-} Copy;
-
 static const char *const naming_options[] = {"key", "partition_by", "outbox"};
-
-static HTAB *copies = NULL;
 
 /* Returns the rows (TkRow) of a catalog that are about a table, without this transaction's changes. */
 static List *
@@ -200,140 +183,4 @@ tk_rename_in_options(const TkTableEntry *entry, const char *old_name, const char
 		change = name_columns(change, entry, naming_options[i], names);
 	}
 	return change;
-}
-
-/* A dropped table may have been a copy.  If the options have changed since they were loaded, so may the names. */
-static void
-load_copy(int32 pipeline_id, const TkTableEntry *entry, MemoryContext context)
-{
-	bool		is_copy = tk_is_relay_copy(entry->relid);
-	List	   *columns = tk_list_committed_columns(entry->relid);
-	const TkRow *row = tk_find_table_row(pipeline_id, entry->relid);
-	MemoryContext caller;
-	Copy	   *copy;
-	ListCell   *lc;
-
-	if (!is_copy && columns != NIL)
-		return;
-	copy = hash_search(copies, &entry->relid, HASH_ENTER, NULL);
-	copy->pipeline_id = pipeline_id;
-	copy->columns = NIL;
-	if (row == NULL ||
-		compareJsonbContainers(&DatumGetJsonbP(tk_get_value(row, "options"))->root, &entry->options->root) != 0)
-		return;
-	caller = MemoryContextSwitchTo(context);
-	foreach(lc, columns)
-		copy->columns = lappend(copy->columns, pstrdup(lfirst(lc)));
-	MemoryContextSwitchTo(caller);
-}
-
-void
-tk_load_copies(int32 pipeline_id, const List *entries)
-{
-	static HASHCTL control = {.keysize = sizeof(Oid),.entrysize = sizeof(Copy)};
-	MemoryContext work;
-	MemoryContext caller;
-	const ListCell *lc;
-
-	if (!tk_has_relay())
-		return;
-	if (control.hcxt == NULL)
-		control.hcxt = AllocSetContextCreate(TopMemoryContext, "transactional_kafka copies", ALLOCSET_DEFAULT_SIZES);
-	MemoryContextReset(control.hcxt);
-	work = AllocSetContextCreate(control.hcxt, "transactional_kafka copy", ALLOCSET_DEFAULT_SIZES);
-	caller = MemoryContextSwitchTo(work);
-	copies = hash_create("transactional_kafka copies", 16, &control, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	foreach(lc, entries)
-	{
-		const TkTableEntry *entry = (const TkTableEntry *) lfirst(lc);
-
-		if (entry->settings.nkeys > 0 || entry->partition_by != NIL || entry->outbox || entry->masks != NIL)
-			load_copy(pipeline_id, entry, control.hcxt);
-		MemoryContextReset(work);
-	}
-	MemoryContextSwitchTo(caller);
-}
-
-bool
-tk_is_loaded_copy(Oid relid)
-{
-	return copies != NULL && hash_search(copies, &relid, HASH_FIND, NULL) != NULL;
-}
-
-/*
- * Returns the name of the change's time, or NULL.  past: the option's names at that time.  A column that has later
- * replaced one of these doesn't count yet, because the migration may not have filled it.
- */
-static char *
-date_name(const Copy *copy, char *name, const List *past)
-{
-	ListCell   *lc;
-
-	foreach(lc, copy->columns)
-	{
-		char	   *then;
-
-		if (strcmp(lfirst(lc), name) != 0)
-			continue;
-		then = get_attname(copy->relid, (AttrNumber) (foreach_current_index(lc) + 1), true);
-		if (then == NULL || get_attnum(copy->relid, then) <= 0 ||
-			(!tk_has_column(past, then) && tk_has_column(past, name) && get_attnum(copy->relid, name) > 0))
-			return NULL;
-		return then;
-	}
-	return NULL;
-}
-
-static Jsonb *
-date_option(Jsonb *change, const Copy *copy, const TkTableEntry *entry, const TkTableEntry *past, const char *option)
-{
-	List	   *names = tk_list_named_columns(tk_parse_table_options(entry->options, "a table"), option);
-	List	   *past_names = tk_list_named_columns(tk_parse_table_options(past->options, "a table"), option);
-	ListCell   *lc;
-
-	foreach(lc, names)
-	{
-		lfirst(lc) = date_name(copy, lfirst(lc), past_names);
-		if (lfirst(lc) == NULL)
-			return past_names != NIL ? name_columns(change, past, option, past_names) : change;
-	}
-	return names != NIL ? name_columns(change, entry, option, names) : change;
-}
-
-/* Records point to the names of their headers, and outlive the description of their table. */
-static void
-keep_header_name(TkOutboxPart *part)
-{
-	static List *kept = NIL;
-	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
-	int			i = 0;
-
-	while (i < list_length(kept) && strcmp(list_nth(kept, i), part->name) != 0)
-		i++;
-	if (i == list_length(kept))
-		kept = lappend(kept, pstrdup(part->name));
-	part->name = list_nth(kept, i);
-	MemoryContextSwitchTo(caller);
-}
-
-const TkTableEntry *
-tk_date_entry(const TkTableEntry *entry, MemoryContext context)
-{
-	const Copy *copy = entry != NULL && copies != NULL ? hash_search(copies, &entry->relid, HASH_FIND, NULL) : NULL;
-	const TkTableEntry *past;
-	MemoryContext caller;
-	Jsonb	   *change;
-
-	if (copy == NULL)
-		return entry;
-	caller = MemoryContextSwitchTo(context);
-	past = tk_make_table_entry(entry->relid, tk_dated_naming_options(copy->pipeline_id, entry->relid), "");
-	change = tk_no_options();
-	for (int i = 0; i < (int) lengthof(naming_options); i++)
-		change = date_option(change, copy, entry, past, naming_options[i]);
-	entry = tk_make_table_entry(entry->relid, tk_merge_options(entry->options, change), "");
-	for (int i = TK_OUTBOX_HEADER; entry->outbox && i < entry->layout->nparts; i++)
-		keep_header_name(unconstify(TkOutboxPart *, &entry->layout->parts[i]));
-	MemoryContextSwitchTo(caller);
-	return entry;
 }

@@ -19,13 +19,4 @@ extern List *tk_list_named_columns(const TkTableOptions *table, const char *opti
 /* Returns the change of these options that gives a column its new name. */
 extern Jsonb *tk_rename_in_options(const TkTableEntry *entry, const char *old_name, const char *new_name);
 
-/* For a worker, in the transaction that has loaded these entries of its pipeline. */
-extern void tk_load_copies(int32 pipeline_id, const List *entries);
-
-/* Is it a copy with one of these options or with masks? */
-extern bool tk_is_loaded_copy(Oid relid);
-
-/* Returns a loaded entry, which may be NULL, with the names that its columns had at the time of the change. */
-extern const TkTableEntry *tk_date_entry(const TkTableEntry *entry, MemoryContext context);
-
 #endif							/* TK_COPY_OPTIONS_H */

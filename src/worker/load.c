@@ -30,7 +30,7 @@
 #include "protocol/committable.h"
 #include "protocol/control.h"
 #include "slots/slot.h"
-#include "tables/copy_options.h"
+#include "tables/dated_entries.h"
 #include "worker/load.h"
 #include "worker/trouble.h"
 
@@ -279,7 +279,7 @@ tk_pipeline_load_tables(void)
 	pg_read_barrier();			/* the rows are at least as new as that number */
 	changed = load_tables(pipeline.definition);
 	require_mask_key(pipeline.definition);
-	tk_load_copies(pipeline.definition->pipeline_id, pipeline.tables);
+	tk_load_named_columns(pipeline.definition, pipeline.tables);
 	return changed;
 }
 

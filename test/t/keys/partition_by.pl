@@ -234,12 +234,10 @@ query($node, q(CALL kafka.pause('pby')));
 query($node, 'INSERT INTO customers VALUES (21); ALTER TABLE customers ADD region int');
 query($node, 'ALTER TABLE customers REPLICA IDENTITY FULL');
 set_table('customers', '{"partition_by": ["region"]}');
-$node->psql('postgres', q(CALL kafka.resume('pby')));
-is_stopped($node, 'pby', 'failed', 'column "region" of its option partition_by is not sent');
-like(pipeline_field($node, 'pby', 'hint'), qr/other columns for partition_by/, '... and the hint names the option');
-set_table('customers', '{"partition_by": ["id"]}');
 query($node, q(CALL kafka.resume('pby')));
-is(verify($node, 'pby', 'customers'), 'equal: 21 matching', '... with which the change is sent');
+all_sent($node, 'pby');
+set_table('customers', '{"partition_by": ["id"]}');
+is(verify($node, 'pby', 'customers'), 'equal: 21 matching', 'a change from before the column has the former partition');
 
 #
 # set_replica_identity chooses an identity that has the column.
