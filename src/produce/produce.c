@@ -60,6 +60,7 @@
 #include "pipelines/development.h"
 #include "produce/headers.h"
 #include "produce/key_secret.h"
+#include "produce/keyless.h"
 #include "produce/produce.h"
 #include "produce/producers.h"
 #include "produce/record_size.h"
@@ -696,6 +697,8 @@ tk_produce(PG_FUNCTION_ARGS)
 					   argument_type(fcinfo, 1) == BYTEAOID);
 	else
 	{
+		if (message.key.data == NULL)
+			tk_check_keyless_record(&chosen, topic);
 		tk_check_record_size(&chosen, topic, &message, &headers);
 		write_message(chosen.entry, chosen.catalog, &message, &headers);
 	}

@@ -148,21 +148,16 @@ is_about_to_join(const TkDefinition *d, const Named *table)
 		tk_selects_name(&d->patterns, NameStr(schema->name), NameStr(table->name));
 }
 
-List *
-tk_find_namesakes(const TkDefinition *d, Oid relid, List **arriving)
+/* Returns at least the published tables that can't share this name's topic.  candidates: more tables to consider. */
+static List *
+find_rivals(const TkDefinition *d, const TkTopicName *name, List *candidates, List **arriving)
 {
-	const TkTableEntry *entry = tk_load_table_entry(d, relid);
-	TkTopicName *name = tk_names_of_table(d, relid, entry);
-	List	   *candidates;
 	List	   *origins;
 	List	   *senders = NIL;
 	ListCell   *lc;
 
-	/* An outbox has no name yet. */
-	if (tk_given_topic(entry) != NULL)
-		(void) tk_name_table_topic(&d->routing.naming, "", "", tk_given_topic(entry), name);
-	candidates = name->chosen ? tk_tables_with_similar_topic(d->pipeline_id, name->topic) :
-		tk_tables_with_given_topic(d->pipeline_id, name->topic);
+	candidates = list_concat(candidates, name->chosen ? tk_tables_with_similar_topic(d->pipeline_id, name->topic) :
+							 tk_tables_with_given_topic(d->pipeline_id, name->topic));
 	origins = tk_find_rival_origins(d->routing.naming.rules, name);
 	*arriving = NIL;
 	foreach(lc, origins != NIL ? origins : list_make1(makeString(tk_replace_dots(name->topic))))
@@ -178,5 +173,36 @@ tk_find_namesakes(const TkDefinition *d, Oid relid, List **arriving)
 	}
 	if (origins == NIL)
 		return tk_published_oids(d);
-	return tk_published_among(d, tk_make_oid_set(lappend_oid(candidates, relid)));
+	return tk_published_among(d, tk_make_oid_set(candidates));
+}
+
+/* See namesakes.h. */
+List *
+tk_find_namesakes(const TkDefinition *d, Oid relid, List **arriving)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+	TkTopicName *name = tk_names_of_table(d, relid, entry);
+
+	/* An outbox has no name yet. */
+	if (tk_given_topic(entry) != NULL)
+		(void) tk_name_table_topic(&d->routing.naming, "", "", tk_given_topic(entry), name);
+	return find_rivals(d, name, list_make1_oid(relid), arriving);
+}
+
+/* No table may share a topic that wasn't chosen, so the rivals of such a name include all its senders. */
+List *
+tk_find_senders(const TkDefinition *d, const char *topic)
+{
+	TkTopicName name = {0};
+	List	   *senders = NIL;
+	List	   *arriving;
+	ListCell   *lc;
+
+	strlcpy(name.topic, topic, sizeof(name.topic));
+	foreach(lc, find_rivals(d, &name, NIL, &arriving))
+	{
+		if (strcmp(tk_topic_of_table(d, lfirst_oid(lc), tk_load_table_entry(d, lfirst_oid(lc))), topic) == 0)
+			senders = lappend_oid(senders, lfirst_oid(lc));
+	}
+	return senders;
 }

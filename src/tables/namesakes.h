@@ -15,4 +15,7 @@
  */
 extern List *tk_find_namesakes(const TkDefinition *d, Oid relid, List **arriving);
 
+/* Returns the set of published tables whose changes go to exactly this topic. */
+extern List *tk_find_senders(const TkDefinition *d, const char *topic);
+
 #endif							/* TK_NAMESAKES_H */

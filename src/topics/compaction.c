@@ -14,7 +14,6 @@
 
 #include "utils/rel.h"
 
-#include "kafka/wire/kafka_survey.h"
 #include "own_catalog/relay_copies.h"
 #include "tables/leaves.h"
 #include "tables/table_key.h"
@@ -77,38 +76,55 @@ tk_lacks_key(const TkSentTable *table)
 	return lacks;
 }
 
+/* Connects, and asks for the settings of these topics. */
 static void
-ask_for_policy(TkCluster *cluster, TkTopicSurvey *topic)
+ask_for_policies(TkCluster *cluster, TkTopicSurvey *topics, int n)
 {
 	TkKafkaError error;
 	TkKafkaStatus status;
 
 	if (!tk_cluster_open(cluster, &error))
 		return;
-	TK_ASK(cluster, status, &error, tk_survey_reading_config(cluster->rpc, topic, 1, &wait, &error));
+	TK_ASK(cluster, status, &error, tk_survey_reading_config(cluster->rpc, topics, n, &wait, &error));
 }
 
-static bool
-is_compacted(const TkSentTable *table)
+/* See compaction.h. */
+void
+tk_survey_cleanups(const TkDefinition *d, TkTopicSurvey *topics, int n)
 {
 	TkCluster  *cluster = palloc0(sizeof(TkCluster));
-	TkTopicSurvey topic = {.topic = tk_topic_of_table(table->d, table->relid, table->entry)};
 
-	cluster->server = table->d->server;
-	cluster->user = table->d->owner;
+	cluster->server = d->server;
+	cluster->user = d->owner;
 	PG_TRY();
 	{
-		if (topic.topic[0] != '\0' && tk_may_ask_cluster(table->d))
-			ask_for_policy(cluster, &topic);
+		ask_for_policies(cluster, topics, n);
 	}
 	PG_FINALLY();
 	{
 		tk_cluster_close(cluster);
 	}
 	PG_END_TRY();
-	if (topic.settings.cleanup == TK_CLEANUP_UNKNOWN)
-		return tk_is_known_as_compacted(table);
-	return topic.settings.cleanup == TK_CLEANUP_COMPACT;
+}
+
+/* See compaction.h. */
+TkCleanup
+tk_ask_for_cleanup(const TkDefinition *d, const char *name)
+{
+	TkTopicSurvey topic = {.topic = name};
+
+	if (name[0] != '\0' && tk_may_ask_cluster(d))
+		tk_survey_cleanups(d, &topic, 1);
+	return topic.settings.cleanup;
+}
+
+/* Goes by Kafka's answer, or else by what is known. */
+static bool
+is_compacted(const TkSentTable *table)
+{
+	TkCleanup	cleanup = tk_ask_for_cleanup(table->d, tk_topic_of_table(table->d, table->relid, table->entry));
+
+	return cleanup == TK_CLEANUP_UNKNOWN ? tk_is_known_as_compacted(table) : cleanup == TK_CLEANUP_COMPACT;
 }
 
 bool

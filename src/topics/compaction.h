@@ -7,6 +7,7 @@
 
 #include "postgres.h"
 
+#include "kafka/wire/kafka_survey.h"
 #include "publishing/sent_table.h"
 
 #define TK_KEYLESS_DETAIL "A compacted topic takes no record without a key, so none of its rows can be sent."
@@ -21,6 +22,12 @@ extern const char *tk_describe_keyless_rows(const TkSentTable *table);
 
 /* Goes by the policy that the worker has stored, or else by the pipeline's options.  Asks neither Kafka nor SPI. */
 extern bool tk_is_known_as_compacted(const TkSentTable *table);
+
+/* Asks Kafka for the settings of these topics.  Without an answer their policy stays TK_CLEANUP_UNKNOWN. */
+extern void tk_survey_cleanups(const TkDefinition *d, TkTopicSurvey *topics, int n);
+
+/* The same for one topic, if an application's statement may ask (tk_may_ask_cluster()). */
+extern TkCleanup tk_ask_for_cleanup(const TkDefinition *d, const char *name);
 
 /* Would records of the table, or of one of its partitions, have no key? */
 extern bool tk_lacks_key(const TkSentTable *table);

@@ -3,6 +3,7 @@ use strict;
 use warnings;
 
 use IPC::Run ();
+use KafkaRequest ();
 use Kcat qw(kcat_read);
 use Test::More;
 use TransactionalKafka;
@@ -564,5 +565,29 @@ is_deeply(
 	[ map { [ $_->{key}, $_->{payload}, @{ $_->{header_list} } ] } @records ],
 	[ map { [ "\x{e9}", "caf\x{e9} $_", "\x{e9}", "\x{e9}" ] } 1, 2 ],
 	'… both records arrive, from LATIN1 as UTF-8');
+
+#
+# A compacted topic takes no record without a key.
+#
+query($node, 'CREATE TABLE prod_filled (id int PRIMARY KEY); INSERT INTO prod_filled VALUES (1)');
+query($node, "CREATE TABLE prod_$_ (id int PRIMARY KEY)") foreach qw(empty kept);
+create_topic('prod_nulls.public.prod_kept');
+create_pipeline($node, 'prod_nulls', tables => [qw(prod_filled prod_empty prod_kept)]);
+my $notice = q(SELECT kafka.produce('prod_nulls.public.prod_%s', 'notice', %s, pipeline => 'prod_nulls'));
+foreach my $table (qw(filled empty))
+{
+	fails_with($node, sprintf($notice, $table, 'NULL'), qr/key must not be null for topic .*compacted.*HINT/s,
+		"a null key is refused for the compacted topic of the $table table");
+}
+query($node, sprintf $notice, @$_) foreach [ empty => q('') ], [ kept => 'NULL' ], [ other => 'NULL' ];
+all_sent($node, 'prod_nulls');
+is(join(' ', map { $_->{payload} } map { consume("prod_nulls.public.prod_$_") } qw(empty kept other)),
+	'notice notice notice', 'an empty key is sent, and so is a null key to topics that are not compacted');
+KafkaRequest::alter_topic(broker(), 'prod_nulls.public.prod_filled', 'cleanup.policy' => 'delete') == 0
+  or die 'the policy stays';
+wait_until { !$node->psql('postgres', 'BEGIN; ' . sprintf($notice, 'filled', 'NULL')) } 'the end of the refusal';
+query($node, q(SELECT kafka.alter_pipeline('prod_nulls', '{"undeliverable": "dead_letter"}')));
+$node->safe_psql('postgres', sprintf $notice, 'empty', 'NULL');
+is(value((consume_until('prod_nulls.dead_letter', 1))[0])->{error}, 'no key', 'with dead letters the call succeeds');
 
 done_testing();
