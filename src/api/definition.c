@@ -394,6 +394,7 @@ create_pipeline(FunctionCallInfo fcinfo)
 	MemoryContext context = CurrentMemoryContext;
 	Oid			owner = GetUserId();
 	TkDefinition planned = {.owner = owner};
+	TkCall		call = {0};
 
 	name = planned.name = tk_required_name(fcinfo, 0, "pipeline");
 	server_name = planned.server_name = tk_required_name(fcinfo, 1, "server");
@@ -422,6 +423,12 @@ create_pipeline(FunctionCallInfo fcinfo)
 	if (!PG_ARGISNULL(2))
 		tables = tk_list_given_tables(name, PG_GETARG_ARRAYTYPE_P(2));
 	tk_warn_of_refused_options(&planned, raw_options);
+	call.given = raw_options;
+	call.choices = choices;
+	call.tables = tables;
+	planned.publication = publication;
+	planned.publication_oid = publication_oid;
+	tk_survey_topics_of_call(&planned, &call);
 	lock_given_tables(name, tables);
 
 	tk_begin_privileged(&saved);
@@ -434,7 +441,7 @@ create_pipeline(FunctionCallInfo fcinfo)
 
 	/* An heir has the patterns of the lost pipeline, or it is held back. */
 	is_heir = tk_begin_heir(d->pipeline_id);
-	tk_review_given_options(d, raw_options, is_heir ? options : NULL);
+	tk_review_given_options(d, &call, is_heir ? options : NULL);
 	if (is_heir)
 	{
 		d = tk_definition_by_id(d->pipeline_id);
@@ -653,6 +660,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	TkPipelineOptions *after;
 	Jsonb	   *change;
 	Jsonb	   *merged;
+	TkCall		call = {0};
 	List	   *described;
 	Privileged	saved;
 	Datum		values[3];
@@ -673,7 +681,10 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	/* Check the names in the change itself, because null for an unknown option is a mistake too. */
 	tk_check_pipeline_options(change, what);
 	announce_messages(change);
-	tk_warn_of_refused_options(tk_owned_definition(name), change);
+	d = tk_owned_definition(name);
+	tk_warn_of_refused_options(d, change);
+	call.given = change;
+	tk_survey_topics_of_call(d, &call);
 	d = lock_with_affected_tables(name, change);
 	merged = tk_merge_options(d->raw_options, change);
 	before = tk_options_of(d);
@@ -743,7 +754,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	if (tk_has_option(change, "children") || changes_patterns(change))
 		follow_unmatched_children(d, described);
 	tk_review_pipeline(d);
-	tk_review_given_options(d, change, before);
+	tk_review_given_options(d, &call, before);
 	tk_end_privileged(&saved);
 	tk_definition_changes(d->pipeline_id);
 	SPI_finish();

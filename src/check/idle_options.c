@@ -1,6 +1,6 @@
 /*
  * idle_options.c
- *	  Tells kafka.check() which options can have no effect as things stand.  Calls warn of those that match nothing.
+ *	  Tells kafka.check() which options can have no effect as things stand.  Other calls warn of those they give.
  *
  * Such an option isn't refused, because a later table or option may give it one.  But usually the user expects
  * something that won't happen.  Options that never go together are refused instead (options/options.c).
@@ -21,6 +21,7 @@
 #include "check/advice.h"
 #include "check/idle_options.h"
 #include "check/pattern_review.h"
+#include "check/planned_records.h"
 #include "masks/table_rules.h"
 #include "membership/arguments.h"
 #include "options/option_values.h"
@@ -30,6 +31,7 @@
 #include "own_catalog/relay_copies.h"
 #include "publishing/publications.h"
 #include "publishing/wanted.h"
+#include "tables/children.h"
 #include "tables/column_masks.h"
 #include "tables/hypertables.h"
 #include "tables/identity.h"
@@ -46,6 +48,7 @@ typedef struct CallReview
 {
 	TkPlannedPipeline pipeline;
 	const TkPipelineOptions *applied;
+	bool		is_creation;
 } CallReview;
 
 static const TkPipelineOptions no_options = {0};
@@ -125,10 +128,11 @@ has_generated_columns(const TkSentTable *table)
 	return tk_test_relation(table->relid, has_stored_column);
 }
 
+/* The value "root" is the default, which is not expected to do anything. */
 static bool
-is_partition(const TkSentTable *table)
+takes_partitions(const TkSentTable *table)
 {
-	return get_rel_relispartition(table->relid);
+	return !table->d->routing.leaves || get_rel_relispartition(table->relid);
 }
 
 static bool
@@ -232,6 +236,33 @@ static bool
 has_no_truncate_record(const OptionUse *use)
 {
 	return (find_operations(use) & TK_OP_TRUNCATE) != 0 && use->options->envelope == &tk_encoder_unwrapped;
+}
+
+/* Returns the tables (TkSentTable) whose TRUNCATE this option asks for in vain.  A dead letter would tell of it. */
+static List *
+list_compacted_tables(const OptionUse *use)
+{
+	List	   *tables = NIL;
+	ListCell   *lc;
+
+	if ((find_operations(use) & TK_OP_TRUNCATE) == 0 || use->options->undeliverable == TK_UNDELIVERABLE_DEAD_LETTER)
+		return NIL;
+	foreach(lc, use->pipeline->tables)
+	{
+		const TkPlannedTable *table = (const TkPlannedTable *) lfirst(lc);
+
+		if ((use->table != NULL ? table->sent == use->table : takes_operations(table->sent)) &&
+			tk_has_compacted_topic(table))
+			tables = lappend(tables, table->sent);
+	}
+	return tables;
+}
+
+/* Does a compacted topic keep out a TRUNCATE? */
+static bool
+truncates_compacted(const OptionUse *use)
+{
+	return list_compacted_tables(use) != NIL;
 }
 
 static bool
@@ -366,6 +397,28 @@ propose_compaction(const OptionUse *use)
 					tk_name_bootstrap_servers(use->pipeline->d.server), find_uncompacted_table(use)->topic->name);
 }
 
+/* No later call can reset the option partitions. */
+static const char *
+propose_root(const OptionUse *use)
+{
+	return "Create the pipeline without the option, unless partitions are to join it later.";
+}
+
+/* Names the tables with compacted topics.  A new topic isn't compacted by default if its table sends TRUNCATE. */
+static const char *
+propose_uncompacted_topic(const OptionUse *use)
+{
+	const List *tables = list_compacted_tables(use);
+	List	   *names = NIL;
+
+	for (int i = 0; i < list_length(tables); i++)
+		names = lappend(names, tk_qualified_name(((const TkSentTable *) list_nth(tables, i))->relid));
+	return psprintf("Use DELETE instead of TRUNCATE for %s. Or give each such table a topic that is not compacted. %s",
+					tk_join_first_names(names),
+					tk_propose_option(use->pipeline, ((const TkSentTable *) linitial(tables))->relid, "topic",
+									  "\"<topic>\""));
+}
+
 static const char *
 format_operations(int operations)
 {
@@ -407,6 +460,11 @@ propose_sent_operations(const OptionUse *use)
 #define ONLY_OUTBOXES NO_EFFECT("all tables are outboxes"),.needs = sends_changes
 #define NO_REGISTRY NO_EFFECT("the format json uses no schema registry"),.applies = has_no_registry
 #define NO_CREATION NO_EFFECT("the option create_topics is false"),.applies = creates_no_topics
+#define ONLY_REBUILD \
+	"only kafka.rebuild() applies it, because the option create_topics is false",.applies = creates_no_topics
+#define COMPACTED \
+	"TRUNCATE is not sent to a compacted topic, which takes no record without a key",.applies = truncates_compacted, \
+	.propose = propose_uncompacted_topic
 #define NOT_PUBLISHED \
 	"some operations are not sent, because the publication lacks them",.applies = exceeds_publication, \
 	.propose = propose_sent_operations
@@ -417,6 +475,7 @@ propose_sent_operations(const OptionUse *use)
 static const IdleRule pipeline_rules[] = {
 	{"operations", NOT_PUBLISHED},
 	{"operations", NO_TRUNCATE},
+	{"operations", COMPACTED},
 	{"operations", NO_EFFECT("each table has operations of its own"),.needs = takes_operations},
 	{"skip_unchanged", NO_UPDATES},
 	{"skip_unchanged", NO_WHOLE_OLD_ROWS},
@@ -442,9 +501,7 @@ static const IdleRule pipeline_rules[] = {
 	{"schema_names", NO_EFFECT("records have no schemas"),.applies = has_no_schemas},
 	{"column_types", NO_EFFECT("records have no schemas with parameters"),.applies = has_no_parameters},
 	{"compact_topics", NO_CREATION},
-	{"topic_partitions", NO_CREATION},
 	{"topic_replication_factor", NO_CREATION},
-	{"topic_config", NO_CREATION},
 	{"topic_config", "a topic is not compacted, because it exists already",.applies = has_uncompacted_topic,
 	.propose = propose_compaction},
 	{"checkpoint_timeout", NO_EFFECT("Kafka aborts a checkpoint earlier, after transaction_timeout"),
@@ -459,15 +516,18 @@ static const IdleRule name_rules[] = {
 	{0}
 };
 
-/* These options can't be changed afterwards. */
+/* The first option can't be changed afterwards.  A later call may give the others for a rebuild. */
 static const IdleRule creation_rules[] = {
-	{"partitions", NO_EFFECT("no table is a partition"),.needs = is_partition},
+	{"partitions", NO_EFFECT("no table is a partition"),.needs = takes_partitions,.propose = propose_root},
+	{"topic_partitions", ONLY_REBUILD},
+	{"topic_config", ONLY_REBUILD},
 	{0}
 };
 
 static const IdleRule table_rules[] = {
 	{"operations", NOT_PUBLISHED},
 	{"operations", NO_TRUNCATE},
+	{"operations", COMPACTED},
 	{"mask", NO_EFFECT("the option columns leaves these columns out"),.applies = masks_only_unsent_columns,
 	.propose = propose_sending},
 	{"children", NO_EFFECT("no table inherits from this one"),.applies = has_no_children},
@@ -661,48 +721,6 @@ has_hiding_patterns(Jsonb *given)
 	return tk_has_option(given, "column_rules") || tk_has_option(given, "table_rules") || tk_has_option(given, "exclude");
 }
 
-/* A table that the patterns want may join only later, as when it is busy. */
-static bool
-review_call(void *arg)
-{
-	TkPlannedPipeline *pipeline = &((CallReview *) arg)->pipeline;
-	const TkDefinition *d = pipeline->existing;
-	List	   *relids = NIL;
-	ListCell   *lc;
-
-	if (has_hiding_patterns(pipeline->given) || tk_has_option(pipeline->given, "topic_rules") ||
-		tk_has_option(pipeline->given, "rename"))
-		relids = tk_make_oid_set(list_concat_copy(tk_published_oids(d), tk_tables_wanted_by_patterns(d)));
-	foreach(lc, relids)
-	{
-		TkPlannedTable *table = palloc0(sizeof(TkPlannedTable));
-
-		table->sent = tk_load_sent_table(d, lfirst_oid(lc));
-		pipeline->tables = lappend(pipeline->tables, table);
-	}
-	advise_on_names(pipeline, ((const CallReview *) arg)->applied);
-	return false;				/* releases the locks on the extension's tables */
-}
-
-/*
- * The tables aren't locked, so reading them can fail.  Advice must not make the call fail, but a pattern that can't be
- * judged does.
- */
-void
-tk_review_given_options(const TkDefinition *d, Jsonb *given, const TkPipelineOptions *before)
-{
-	TkCheckReport report = {NIL};
-	CallReview	call = {.pipeline = {.report = &report,.d = *d,.options = tk_options_of(d),.existing = d}};
-	ErrorData  *error;
-
-	call.pipeline.given = tk_merge_options(tk_no_options(), given);
-	call.applied = before != NULL ? before : &no_options;
-	error = tk_try_subtransaction(review_call, &call);
-	if (error != NULL && tk_checks_patterns && has_hiding_patterns(call.pipeline.given))
-		ReThrowError(error);
-	tk_raise_pattern_rows(&report, "pipeline", d->name);
-}
-
 /* The masks of a child hold for its parent too. */
 static void
 advise_on_children(const TkPlannedPipeline *pipeline)
@@ -734,7 +752,7 @@ tk_advise_on_idle_options(const TkPlannedPipeline *pipeline)
 	if (pipeline->existing != NULL && pipeline->existing->old_defaults != NULL)
 		chosen = tk_merge_options(chosen, tk_make_resets(pipeline->existing->old_defaults));
 	apply_rules(pipeline_rules, &use, chosen);
-	if (pipeline->existing == NULL && pipeline->d.routing.leaves)
+	if (pipeline->existing == NULL)
 		apply_rules(creation_rules, &use, pipeline->d.raw_options);
 	advise_on_names(pipeline, pipeline->is_heir ? pipeline->options :
 					pipeline->existing == NULL && pipeline->d.name[0] != '\0' ? &no_options : NULL);
@@ -744,4 +762,111 @@ tk_advise_on_idle_options(const TkPlannedPipeline *pipeline)
 		apply_rules(table_rules, &use, use.table->entry->options);
 	}
 	advise_on_children(pipeline);
+}
+
+/* ----------------------------------------------------------------
+ * The options of a call
+ * ----------------------------------------------------------------
+ */
+
+/* Has one of these rules an option that is given? */
+static bool
+has_given_rule(const IdleRule *rules, Jsonb *given)
+{
+	for (const IdleRule *rule = rules; rule->option != NULL; rule++)
+	{
+		if (asks_for_something(given, rule->option))
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Returns the set of tables by which a call's options are judged.  A table that the patterns want may join only later,
+ * as when it is busy.
+ */
+static List *
+list_judged_tables(const TkPlannedPipeline *pipeline)
+{
+	const TkDefinition *d = pipeline->existing;
+	List	   *relids = NIL;
+	ListCell   *lc;
+
+	if (has_hiding_patterns(pipeline->given) || has_given_rule(name_rules, pipeline->given) ||
+		has_given_rule(pipeline_rules, pipeline->given) || has_given_rule(creation_rules, pipeline->given))
+		return tk_make_oid_set(list_concat_copy(tk_published_oids(d), tk_tables_wanted_by_patterns(d)));
+	foreach(lc, pipeline->choices)
+		relids = lappend_oid(relids, ((const TkTableChoice *) lfirst(lc))->relid);
+	return tk_published_among(d, tk_make_oid_set(relids));
+}
+
+/* Describes a table with its stored options, and with what Kafka has said about its topic. */
+static TkPlannedTable *
+plan_stored_table(const TkPlannedPipeline *pipeline, Oid relid)
+{
+	TkPlannedTable *table = palloc0(sizeof(TkPlannedTable));
+	const char *name;
+	ListCell   *lc;
+
+	table->sent = tk_load_sent_table(pipeline->existing, relid);
+	name = pipeline->topics != NIL ? tk_topic_of_table(pipeline->existing, relid, table->sent->entry) : "";
+	foreach(lc, pipeline->topics)
+	{
+		if (strcmp(((const TkPlannedTopic *) lfirst(lc))->name, name) == 0)
+			table->topic = lfirst(lc);
+	}
+	return table;
+}
+
+/* Applies the rules to the options that the call has given.  Returns false, which releases the locks that it takes. */
+static bool
+review_call(void *arg)
+{
+	CallReview *review = (CallReview *) arg;
+	TkPlannedPipeline *pipeline = &review->pipeline;
+	OptionUse	use = {pipeline, pipeline->options, NULL};
+	ListCell   *lc;
+
+	foreach(lc, list_judged_tables(pipeline))
+		pipeline->tables = lappend(pipeline->tables, plan_stored_table(pipeline, lfirst_oid(lc)));
+	advise_on_names(pipeline, review->applied);
+	apply_rules(pipeline_rules, &use, pipeline->given);
+	if (review->is_creation)
+		apply_rules(creation_rules, &use, pipeline->given);
+	foreach(lc, pipeline->tables)
+	{
+		use.table = ((const TkPlannedTable *) lfirst(lc))->sent;
+		apply_rules(table_rules, &use, tk_chosen_options(pipeline->choices, use.table->relid));
+	}
+	foreach(lc, pipeline->choices)
+	{
+		Oid			relid = ((const TkTableChoice *) lfirst(lc))->relid;
+
+		if (review->is_creation && OidIsValid(tk_sending_parent(pipeline->existing->pipeline_id, relid)))
+			pipeline->passed_over = lappend_oid(pipeline->passed_over, relid);
+	}
+	advise_on_children(pipeline);
+	return false;
+}
+
+/*
+ * The tables aren't locked, so reading them can fail.  Advice must not make the call fail, but a pattern that can't be
+ * judged does.
+ */
+void
+tk_review_given_options(const TkDefinition *d, const TkCall *call, const TkPipelineOptions *before)
+{
+	TkCheckReport report = {NIL};
+	CallReview	review = {.pipeline = {.report = &report,.d = *d,.options = tk_options_of(d),.existing = d}};
+	ErrorData  *error;
+
+	review.pipeline.given = tk_merge_options(tk_no_options(), call->given);
+	review.pipeline.choices = call->choices;
+	review.pipeline.topics = call->topics;
+	review.applied = before != NULL ? before : &no_options;
+	review.is_creation = before == NULL;
+	error = tk_try_subtransaction(review_call, &review);
+	if (error != NULL && tk_checks_patterns && has_hiding_patterns(review.pipeline.given))
+		ReThrowError(error);
+	tk_raise_pattern_rows(&report, "pipeline", d->name);
 }

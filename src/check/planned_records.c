@@ -40,14 +40,12 @@ typedef struct RecordTrial
 } RecordTrial;
 
 /* The option topic_config doesn't apply to a topic that exists. */
-static bool
-is_compacted(const TkPlannedTable *table)
+bool
+tk_has_compacted_topic(const TkPlannedTable *table)
 {
-	if (table->topic == NULL)
-		return false;
-	if (table->topic->exists && table->topic->cleanup != TK_CLEANUP_UNKNOWN)
+	if (table->topic != NULL && table->topic->exists && table->topic->cleanup != TK_CLEANUP_UNKNOWN)
 		return table->topic->cleanup == TK_CLEANUP_COMPACT;
-	return tk_is_known_as_compacted(table->sent);
+	return !table->sent->entry->outbox && tk_is_known_as_compacted(table->sent);
 }
 
 /* Returns the columns that are the key of a leaf's records, in the database's encoding. */
@@ -208,7 +206,7 @@ try_records(void *arg)
 
 	foreach(lc, list_keys(trial))
 	{
-		if (lfirst(lc) == NIL && is_compacted(trial->table))
+		if (lfirst(lc) == NIL && tk_has_compacted_topic(trial->table))
 		{
 			trial->lacks_key = true;
 			trial->problem = trial->table->topic->exists ? "it has no key, and its topic is compacted" :
@@ -222,7 +220,7 @@ try_records(void *arg)
 		if (trial->problem != NULL)
 			return true;
 	}
-	if (OidIsValid(trial->unlogging) && is_compacted(trial->table))
+	if (OidIsValid(trial->unlogging) && tk_has_compacted_topic(trial->table))
 	{
 		trial->lacks_key = true;
 		trial->problem = psprintf("rows that are deleted from %s have no key, and its topic is compacted",
@@ -270,7 +268,7 @@ tk_plan_records_of_tables(const TkPlannedPipeline *pipeline)
 		if (table->sent->entry->outbox)
 			continue;
 		report_unsendable_rows(pipeline, table);
-		if ((table->sent->operations & TK_OP_TRUNCATE) != 0 && is_compacted(table))
+		if ((table->sent->operations & TK_OP_TRUNCATE) != 0 && tk_has_compacted_topic(table))
 			tk_report_table_warning(pipeline, table, "unsendable_truncate",
 									"its TRUNCATEs can't be sent, "
 									"because a compacted topic takes no record without a key",

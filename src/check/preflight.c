@@ -30,6 +30,7 @@
 #include "base/pg_compat.h"
 #include "base/subtransaction.h"
 #include "check/advice.h"
+#include "check/call_topics.h"
 #include "check/erasure.h"
 #include "check/giving_way.h"
 #include "check/idle_options.h"
@@ -956,35 +957,6 @@ look_at_pipeline(Survey *s)
 	end_survey(s);
 }
 
-static bool
-is_new_table(Relation relation)
-{
-	return relation->rd_createSubid != InvalidSubTransactionId;
-}
-
-/* Waiting for Kafka must neither hold up others by the transaction's locks, nor let the call run into a timeout. */
-static bool
-may_wait_for_kafka(void)
-{
-	static TkStatement locked = {
-		"SELECT relation FROM pg_locks WHERE pid = pg_backend_pid() AND relation >= 16384 AND NOT EXISTS ("
-		"SELECT FROM pg_class WHERE oid = relation AND (relkind NOT IN ('r', 'p') OR relpersistence = 't' "
-		"OR relnamespace = to_regnamespace('kafka')))", 0, {0}, NULL
-	};
-	static TkStatement short_timeouts = {
-		"SELECT name FROM unnest('{statement_timeout, transaction_timeout}'::text[]) name "
-		"WHERE current_setting(name, true)::interval BETWEEN '1ms' AND '10s'", 0, {0}, NULL
-	};
-	ListCell   *lc;
-
-	foreach(lc, tk_fetch_names(&locked))
-	{
-		if (!tk_test_relation(atooid(lfirst(lc)), is_new_table))
-			return false;
-	}
-	return tk_fetch_names(&short_timeouts) == NIL;
-}
-
 /* Both questions together have the time of one answer. */
 static bool
 ask_about_options(void *survey)
@@ -1019,12 +991,9 @@ tk_warn_of_refused_options(const TkDefinition *d, Jsonb *given)
 	s.options = tk_options_of(&s.plan.d);
 	if (!tk_has_option(s.plan.given, "transaction_timeout") && !gives_topic_options(&s))
 		return;
-
-	/* A copy of a server or of a database must not contact the original's Kafka. */
-	if (tk_mode != TK_MODE_SEND || tk_describe_other_host(s.options->hosts) != NULL ||
-		(d->pipeline_id != 0 && !tk_is_at_home(d->pipeline_id)))
+	if (!tk_may_contact_kafka(&s.plan.d))
 		return;
-	if (may_wait_for_kafka())
+	if (tk_may_wait_for_kafka())
 		(void) tk_try_subtransaction(ask_about_options, &s);
 	else
 		ereport(NOTICE,

@@ -94,9 +94,7 @@
 #include "topics/topic_history.h"
 #include "warnings/proposals.h"
 
-PG_FUNCTION_INFO_V1(tk_add_table);
 PG_FUNCTION_INFO_V1(tk_remove_table);
-PG_FUNCTION_INFO_V1(tk_set_table);
 PG_FUNCTION_INFO_V1(tk_unmask);
 
 /* How often it is tried to lock several tables at the same time */
@@ -1043,9 +1041,8 @@ tk_check_choice(const TkDefinition *d, Oid relid, Jsonb *options, bool by_rule)
  * ----------------------------------------------------------------
  */
 
-/* Arguments and rights that the three functions have in common.  The caller ends SPI. */
-static TkDefinition *
-begin_call(FunctionCallInfo fcinfo, const char *function)
+TkDefinition *
+tk_begin_table_call(FunctionCallInfo fcinfo, const char *function)
 {
 	bool		unmasks = strcmp(function, "unmask()") == 0;
 	char	   *name;
@@ -1076,7 +1073,6 @@ end_call(const TkDefinition *d, Oid relid, const Privileged *saved)
 	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
 	tk_end_privileged(saved);
 	tk_definition_changes(d->pipeline_id);
-	SPI_finish();
 }
 
 static void
@@ -1159,15 +1155,12 @@ keep_former_masks(const TkDefinition *d, Oid relid, Jsonb *former, Jsonb *given,
 	check_options(d, relid, load_options(d, relid, false), true, false);
 }
 
-/* SQL: kafka.add_table(pipeline name, table regclass, options jsonb) → void */
-Datum
-tk_add_table(PG_FUNCTION_ARGS)
+void
+tk_add_given_table(TkDefinition *d, Oid relid, Jsonb *given)
 {
-	TkDefinition *d = begin_call(fcinfo, "add_table()");
-	Oid			relid = PG_GETARG_OID(1);
 	Jsonb	   *nothing = tk_no_options();
-	Jsonb	   *options = tk_merge_options(nothing, PG_GETARG_JSONB_P(2));
-	bool		unmasked = tk_has_option(PG_GETARG_JSONB_P(2), "mask") && !tk_has_option(options, "mask");
+	Jsonb	   *options = tk_merge_options(nothing, given);
+	bool		unmasked = tk_has_option(given, "mask") && !tk_has_option(options, "mask");
 	bool		detached;
 	bool		compacted;
 	Oid			former_root;
@@ -1175,10 +1168,9 @@ tk_add_table(PG_FUNCTION_ARGS)
 	Jsonb	   *former_masks;
 	Privileged	saved;
 
-	tk_check_repeated_names(fcinfo, 2);
 	tk_check_table(d->name, relid);
 	refuse_publication(d, relid, "ADD");
-	compacted = tk_is_keyless_and_compacted(d, relid, tk_add_ruled_options(d, relid, PG_GETARG_JSONB_P(2)));
+	compacted = tk_is_keyless_and_compacted(d, relid, tk_add_ruled_options(d, relid, given));
 	d = tk_lock_with_tables(d->name, list_make1_oid(relid));
 
 	tk_begin_privileged(&saved);
@@ -1197,7 +1189,7 @@ tk_add_table(PG_FUNCTION_ARGS)
 	former_masks = tk_load_mask_option(d, relid);
 	if (unmasked)
 		tk_reveal_names(d, relid, tk_list_option_names(former_masks));
-	tk_include_table(d, relid, tk_add_ruled_options(d, relid, PG_GETARG_JSONB_P(2)), saved.user);
+	tk_include_table(d, relid, tk_add_ruled_options(d, relid, given), saved.user);
 	if (!unmasked && JB_ROOT_COUNT(former_masks) > 0)
 		keep_former_masks(d, relid, former_masks, tk_get_option(options, "mask"), !detached);
 	tk_check_topics(d, relid);
@@ -1214,7 +1206,6 @@ tk_add_table(PG_FUNCTION_ARGS)
 	tk_occupy_name(d, relid);
 	tk_copy_joined(d, relid);	/* now, while nobody else can write to it: who begins later is sent by the stream */
 	end_call(d, relid, &saved);
-	PG_RETURN_VOID();
 }
 
 bool
@@ -1235,7 +1226,7 @@ tk_exclude_table(const TkDefinition *d, Oid relid)
 Datum
 tk_remove_table(PG_FUNCTION_ARGS)
 {
-	TkDefinition *d = begin_call(fcinfo, "remove_table()");
+	TkDefinition *d = tk_begin_table_call(fcinfo, "remove_table()");
 	Oid			relid = PG_GETARG_OID(1);
 	Privileged	saved;
 
@@ -1257,6 +1248,7 @@ tk_remove_table(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("table %s is not part of pipeline \"%s\"", tk_qualified_name(relid), d->name)));
 	end_call(d, relid, &saved);
+	SPI_finish();
 	PG_RETURN_VOID();
 }
 
@@ -1493,15 +1485,10 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, const List *unmasked)
 	end_call(d, relid, &saved);
 }
 
-/* SQL: kafka.set_table(pipeline name, table regclass, options jsonb) → void */
-Datum
-tk_set_table(PG_FUNCTION_ARGS)
+void
+tk_set_given_options(TkDefinition *d, Oid relid, Jsonb *change)
 {
-	TkDefinition *d = begin_call(fcinfo, "set_table()");
-
-	tk_check_repeated_names(fcinfo, 2);
-	set_table(d, PG_GETARG_OID(1), PG_GETARG_JSONB_P(2), NIL);
-	PG_RETURN_VOID();
+	set_table(d, relid, change, NIL);
 }
 
 static List *
@@ -1542,7 +1529,6 @@ forget_names(const TkDefinition *d, const List *columns)
 	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
 	tk_end_privileged(&saved);
 	tk_definition_changes(d->pipeline_id);
-	SPI_finish();
 }
 
 /* Replaces each name that no column has by the table's columns that it hides: "email" by "Email". */
@@ -1574,18 +1560,20 @@ respell_names(const TkDefinition *d, Oid relid, const List *names)
 Datum
 tk_unmask(PG_FUNCTION_ARGS)
 {
-	TkDefinition *d = begin_call(fcinfo, "unmask()");
+	TkDefinition *d = tk_begin_table_call(fcinfo, "unmask()");
 	Oid			relid = PG_GETARG_OID(1);
 	List	   *columns = read_columns(PG_GETARG_ARRAYTYPE_P(2));
 
 	if (PG_ARGISNULL(1))
 	{
 		forget_names(tk_locked_definition(d->name), columns);
+		SPI_finish();
 		PG_RETURN_VOID();
 	}
 	tk_check_table(d->name, relid);
 	d = lock_against_ddl(d->name, relid, true);
 	columns = respell_names(d, relid, columns);
 	set_table(d, relid, tk_take_off_masks(d, relid, columns), columns);
+	SPI_finish();
 	PG_RETURN_VOID();
 }

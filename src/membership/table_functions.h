@@ -63,6 +63,13 @@ extern List *tk_tables_to_arrange(const TkDefinition *d, int default_operations,
  */
 extern TkDefinition *tk_lock_with_tables(const char *pipeline, List *relids);
 
+/* Checks the arguments and rights that the SQL functions for tables have in common.  The caller ends SPI. */
+extern TkDefinition *tk_begin_table_call(FunctionCallInfo fcinfo, const char *function);
+
+/* Carry out kafka.add_table() and kafka.set_table() after that. */
+extern void tk_add_given_table(TkDefinition *d, Oid relid, Jsonb *given);
+extern void tk_set_given_options(TkDefinition *d, Oid relid, Jsonb *change);
+
 /* Takes the table out of the pipeline from the commit on.  Returns false if it was no part of it. */
 extern bool tk_exclude_table(const TkDefinition *d, Oid relid);
 

@@ -1,5 +1,5 @@
 # kafka.check() advises of options that can have no effect, and takes the stored options of a pipeline that exists.
-# Calls warn of their own patterns that match nothing, and of settings that Kafka refuses.
+# Calls warn of their own options without effect, of patterns that match nothing, and of settings that Kafka refuses.
 use strict;
 use warnings;
 
@@ -36,6 +36,17 @@ sub advice
 
 	return query($node,
 		"SELECT * FROM kafka.check('kafka', 'idle', $argument, options => '{$options}') WHERE item ~ '^option'");
+}
+
+# Returns the messages of a call that is rolled back.
+sub said_by { return try_sql($node, "BEGIN; $_[0]; ROLLBACK"); }
+
+sub said_by_creation
+{
+	my ($tables, $options) = @_;
+	my $argument = $tables =~ /^\{/ ? "'$tables'" : "publication => '$tables'";
+
+	return said_by("CALL kafka.create_pipeline('idle', 'kafka', $argument, options => '{$options}')");
 }
 
 my $inserts = '"operations": "insert"';
@@ -116,6 +127,14 @@ foreach my $case (@cases)
 
 	like(advice($tables, $options), qr/\Aoption \Q$option\E\|ok\|[^|]*\Q$cause\E[^|]*\|.+\z/, "$option: $cause");
 	is(advice($other_tables // $tables, $other_options // $options), '', '... and no advice where it has an effect');
+
+	# A call may give topic_config for later topics. A format with a schema registry is refused on this server.
+	next if $cause eq 'exists already';
+	like(said_by_creation($tables, $options), qr/(?:WARNING|ERROR): .*option \Q$option\E: .*\Q$cause\E/,
+		'... create_pipeline says so too');
+	next if ($other_options // '') =~ /"format"/;
+	unlike(said_by_creation($other_tables // $tables, $other_options // $options), qr/, option /,
+		'... and is silent where it has an effect');
 }
 is(advice(@$_), '', "the defaults give no advice for $_->[0]")
   foreach [ '{plain}', '' ], [ 'inserts', '' ], [ '{outbox}', $outbox ];
@@ -182,9 +201,6 @@ create_pipeline($node, 'slips', tables => ['members'], options => { topic_partit
 sub alter_sql { return "SELECT kafka.alter_pipeline('slips', " . quote(JSON::PP->new->ascii->encode({@_})) . ')'; }
 sub omitting { return (column_rules => [ { pattern => $_[0], mask => 'omit' } ]); }
 
-# Returns the messages of a call that is rolled back.
-sub said_by { return try_sql($node, "BEGIN; $_[0]; ROLLBACK"); }
-
 sub meant { return $_[0] =~ /^HINT:  Perhaps you meant (".*")\.(?: If .*)?$/m ? JSON::PP->new->decode("[$1]")->[0] : $_[0]; }
 
 subtest 'patterns that match nothing' => sub {
@@ -226,6 +242,54 @@ subtest 'patterns that match nothing' => sub {
 		qr/ERROR:  pipeline "slips_new", \Q$row\E$/m, 'create_pipeline says what check() says');
 	query($node, 'SET transactional_kafka.check_patterns = off; ' . alter_sql(omitting('iban'), exclude => 'future'));
 	is(said_by(alter_sql(retained_checkpoints => 7)), '', 'a call is silent about the options that it does not give');
+};
+
+subtest 'a call warns of its own options that have no effect' => sub {
+	query($node, "CREATE TABLE $_ (id int PRIMARY KEY)") foreach qw(filled vacant kept added);
+	query($node, 'INSERT INTO filled VALUES (1)');
+	create_topic('vain.public.kept');
+	create_topic('vain_compact', { 'cleanup.policy' => 'compact' });
+	create_pipeline($node, 'vain', tables => [qw(filled vacant kept)]);
+
+	my $alter = q(SELECT kafka.alter_pipeline('vain', '{%s}'));
+	my ($set, $add) = map { "SELECT kafka.${_}_table('vain', '%s', '{%s}')" } qw(set add);
+	my $compacted = 'TRUNCATE is not sent to a compacted topic.*\nHINT:  Use DELETE instead of TRUNCATE for';
+	my $own = '"tables": {"added": {"operations": ["insert", "update", "delete", "truncate"], "topic": "%s"}}';
+	my $create = qq(CALL kafka.create_pipeline('vain_new', 'kafka', '{added}', options => '{$own}'));
+
+	# A call, and what it says about an option
+	foreach (
+		[ sprintf($alter, $truncate), "operations: $compacted public.filled, public.vacant[.]" ],
+		[ sprintf($alter, qq($truncate, "undeliverable": "dead_letter")) ],
+		[ sprintf($alter, '"skip_unchanged": true'), 'skip_unchanged: .*REPLICA IDENTITY FULL' ],
+		[ 'ALTER TABLE kept REPLICA IDENTITY FULL; ' . sprintf($alter, '"skip_unchanged": true') ],
+		[ sprintf($alter, '"create_topics": false, "topic_partitions": 2') ],
+		[ sprintf($set, 'filled', $truncate), "operations of table public.filled: $compacted public.filled[.]" ],
+		[ sprintf($set, 'vacant', $truncate), "operations of table public.vacant: $compacted public.vacant[.]" ],
+		[ sprintf($set, 'kept',   $truncate) ],
+		[ sprintf($set, 'filled', qq($truncate, "topic": "vain_new")) ],
+		[ sprintf($set, 'filled', '"children": true'), 'children of table public.filled: .*no table inherits' ],
+		[ sprintf($add, 'added', qq($truncate, "topic": "vain_compact")), "operations of table .*: $compacted" ],
+		[ sprintf($add, 'added', $truncate) ],
+		[ sprintf($create, 'vain_compact'), "operations of table public.added: $compacted" ],
+		[ sprintf($create, 'vain_new') ])
+	{
+		my ($call, $warning) = @$_;
+
+		# A call is silent about a topic without records if the broker answers late.
+		wait_until { said_by($call) =~ /WARNING: .*, option $warning/ } "the warning of $call" if $warning;
+		is(scalar(() = said_by($call) =~ /WARNING: .*, option |ERROR/g), $warning ? 1 : 0, $call);
+	}
+
+	my ($hint) = said_by(sprintf $set, 'filled', $truncate) =~ /^HINT: .*(SELECT kafka.set_table.*)/m;
+	query($node, sprintf $set, 'filled', $truncate);
+	unlike(said_by(sprintf $set, 'filled', '"ignore_warnings": "all"'), qr/option/, 'a later call does not repeat that');
+	query($node, $hint =~ s/<topic>/vain_moved/r);
+	query($node, 'TRUNCATE filled');
+	all_sent($node, 'vain');
+	is(scalar(grep { value($_)->{op} eq 't' } grep { defined $_->{payload} } consume('vain_moved')), 1,
+		'after the statement of the hint a TRUNCATE is sent');
+	query($node, q(CALL kafka.drop_pipeline('vain', force => true)));
 };
 
 subtest 'settings that Kafka refuses' => sub {
