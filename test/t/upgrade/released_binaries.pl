@@ -188,8 +188,8 @@ SQL
 	all_sent($node, "${tag}_copied");
 
 	isnt(query($node, "SELECT count(*) FROM kafka.$_"), 0, "kafka.$_ has rows")
-	  foreach qw(field_name sent_event takeover vacated_name verification warning written_topic),
-	  extension_version($node) lt '2.0' ? 'masked_topic' : ();
+	  foreach qw(field_name takeover vacated_name verification warning written_topic),
+	  extension_version($node) lt '2.0' ? qw(masked_topic sent_event) : ();    # 2.0 sends an outbox's snapshot first
 	return $locker;
 }
 

@@ -995,7 +995,7 @@ END
 	is(query($relay, 'SELECT DISTINCT "table" FROM kafka.pipeline_tables'), 'orders', 'the excluded table stays out');
 	is(query($relay, 'SELECT kind, reason FROM kafka.warnings'), '', 'there is no warning');
 	my $plan = $container->run_script(['plan']);
-	like($plan, qr/^0: (?!.*set by SQL).*^Nothing would change/ms, 'the plan has no change');
+	like($plan, qr/^0: (?!.*set by SQL)(?:.*\n)?Nothing would change/s, 'the plan has no change');
 	is(join(' ', sort keys %{ { map { $_ => 1 } $plan =~ /earlier release .*?value: (\w+)/g } }),
 		$version ge '2.0' ? '' : 'auto_delete children compact_topics generated_columns set_replica_identity',
 		'the plan lists the old defaults');
