@@ -568,7 +568,7 @@ judge_key(Judging *judging)
 	plan_next_read(c, key, row);
 	finding = classify_key(c, key, record);
 	tk_note_finding(c, finding, row, record);
-	if (finding == TK_FOUND_STALE)
+	if (finding == TK_FOUND_STALE && record != NULL)
 	{
 		c->found.has_lost_values |= c->loses_values && (c->operations & TK_OP_DELETE) == 0 && has_placeholder(record);
 		if (c->request->rebuild)
@@ -580,7 +580,7 @@ judge_key(Judging *judging)
 		}
 		flags = c->stale_records != NULL ? TK_ITEM_WAS_STALE : 0;
 	}
-	else if (finding != TK_FOUND_UNSETTLED && (finding != TK_FOUND_EXPIRED || c->sends_expired) &&
+	else if (row != NULL && finding != TK_FOUND_UNSETTLED && (finding != TK_FOUND_EXPIRED || c->sends_expired) &&
 			 c->lacking_rows != NULL)
 	{
 		if (row->kind == TK_ITEM_ROW)
