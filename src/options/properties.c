@@ -170,7 +170,7 @@ const TkKafkaConf *
 tk_apply_compression(const TkKafkaConf *conf, const TkPipelineOptions *options)
 {
 	static const char *const codecs[] = {
-		[TK_CODEC_NONE] = "none", [TK_CODEC_GZIP] = "gzip", [TK_CODEC_SNAPPY] = "snappy", [TK_CODEC_LZ4] = "lz4",
+		[TK_CODEC_NONE] = "none",[TK_CODEC_GZIP] = "gzip",[TK_CODEC_SNAPPY] = "snappy",[TK_CODEC_LZ4] = "lz4",
 		[TK_CODEC_ZSTD] = "zstd"
 	};
 	TkKafkaConf *own;

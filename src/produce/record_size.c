@@ -247,7 +247,10 @@ tk_check_record_size(const TkEntryCopy *pipeline, const char *topic, const TkPro
 	if (size.key.len + size.value.len + size.headers.bytes <= ALWAYS_FITS)
 		return;
 
-	/* A record that fits uncompressed passes whichever codec the pipeline has, so it needs no look at the options. */
+	/*
+	 * A record that fits uncompressed passes whichever codec the pipeline has, so it needs no look at the
+	 * options.
+	 */
 	conf = tk_make_properties(GetForeignServer(pipeline->server)->options);
 	client = tk_find_client_limits(conf, false);
 	client.counts_compressed = false;
