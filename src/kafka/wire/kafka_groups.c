@@ -348,7 +348,7 @@ search_broker(TkCall *call, const TkBroker *broker, Search *search)
 	TkConnection *c = tk_call_connect(call, &broker->server, tk_call_left_ms(call));
 	TkStep		step = tk_call_exchange(call, c, &listing);
 
-	if (step == TK_STEP_DONE)
+	if (step == TK_STEP_DONE && found->n > next)
 		qsort(found->groups + next, (size_t) (found->n - next), sizeof(TkConsumerGroup), compare_groups);
 	for (; step == TK_STEP_DONE && next < found->n; next += search->nasked)
 	{
