@@ -195,12 +195,11 @@ class PipelineStep:
         translated = translation.options
         lasting = omit(translated, ["start_slot", "continue_source"])
 
-        # A lost pipeline has taken over already, and the new one inherits its position. The connector's slot may be
-        # gone by now, which would make the translation ask for snapshots.
+        # A lost pipeline has taken over already, and the new one inherits its position.
         if ("start_slot" in translated or "continue_source" not in self.wanted.given) and self.session.run(
                 "SELECT 1 FROM kafka.relay_list_lost(%s, 'pipeline') WHERE is_current AND note ? 'continue_source'",
                 self.name):
-            translated = lasting = lasting | {"snapshot": "none"}
+            translated = lasting
         self.memory |= {CONNECTOR: lasting, "connector_digest": digest_secret(read_connector(self.wanted))}
         self.first_options = omit(translated, lasting)
         return f"{translation.notes}\n{json.dumps(translated)}"

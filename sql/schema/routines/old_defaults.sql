@@ -72,16 +72,18 @@ END $$;
 COMMENT ON FUNCTION kafka.convert_options(text, jsonb, jsonb) IS 'internal: keeps the defaults of an earlier release';
 
 -- Returns today's translation of a connector for the successor of the pipeline that has left "note".  That pipeline may
--- stem from an earlier translation, so the successor takes its "auto_repair" and "compression" instead.
+-- stem from an earlier translation, so the successor takes its "snapshot", "auto_repair" and "compression" instead.
 --
--- The notes have these two from 3.0 on.  No earlier translation has chosen a codec, and only that of 2.0 has turned the
--- repairs off.  A pipeline that has brought "auto_repair": "all" from 1.x into 2.0 has an old "auto_delete".
+-- The notes have these three from 3.0 on.  No earlier translation has chosen a codec, and only that of 2.0 has turned the
+-- repairs off.  A pipeline that has brought "auto_repair": "all" from 1.x into 2.0 has an old "auto_delete".  An earlier
+-- pipeline with "continue_source" may have taken over, and without the connector's slot a translation asks for snapshots.
 CREATE FUNCTION kafka.convert_translation(translated jsonb, note jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT CASE
-		WHEN note ? 'of_takeover' THEN translated - '{auto_repair, compression}'::text[] || (note -> 'of_takeover')
+		WHEN note ? 'of_takeover' THEN translated - '{snapshot, auto_repair, compression}'::text[] || (note -> 'of_takeover')
 		WHEN NOT note -> 'old_defaults' ? 'auto_delete' THEN translated - 'compression'
 		ELSE translated - '{auto_repair, compression}'::text[] END
+		|| CASE WHEN note ? 'continue_source' AND NOT note ? 'of_takeover' THEN '{"snapshot": "none"}' ELSE '{}' END::jsonb
 $$;
 COMMENT ON FUNCTION kafka.convert_translation(jsonb, jsonb) IS 'internal: keeps what an earlier translation has chosen';
 

@@ -267,7 +267,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 		SELECT jsonb_strip_nulls(jsonb_build_object('is', 'pipeline', 'progress_topic', s.progress_topic,
 			'prefix', s.prefix, 'pool_size', s.pool_size, 'options', kafka.relay_digest_chosen(p),
 			'rules', kafka.relay_note_rules(p.options), 'old_defaults', p.old_defaults,
-			'paused', nullif(NOT p.enabled, false), 'of_takeover', jsonb_build_object(
+			'paused', nullif(NOT p.enabled, false), 'of_takeover', jsonb_build_object('snapshot', p.options -> 'snapshot',
 				'auto_repair', p.options -> 'auto_repair', 'compression', p.options -> 'compression'),
 			'edition', (SELECT max(edition) FROM kafka.relay_list_shared_options()),
 			'mask_key', kafka.relay_digest_mask_key(p), 'continue_source', p.options -> 'continue_source',

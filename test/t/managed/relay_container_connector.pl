@@ -147,6 +147,14 @@ is_deeply([ sort map { value($_)->{after}{id} } consume('dropped.public.orders')
 $container->write_file("$file$offset");
 like($container->run_script(['plan']), qr/^3: .*can't begin at "start_offset"/s, 'a late offset is refused too');
 
+$container->write_file("$file    start_offset: ''\n");
+await_notes($source);
+$container->lose_volume;
+$container->start;
+$container->log_shows(qr/agree with the file/, 'a successor continues all pipelines');
+is(query($relay, q(SELECT name, coalesce(options ->> 'snapshot', 'initial') FROM kafka.pipeline ORDER BY 1)),
+	"dropped|initial\nheir_orders|none\nkept|none", 'each successor has snapshots only if its lost pipeline had them');
+
 $container->kill_all;
 unlike(slurp_file($_), qr/not_to_be_shown/, 'no password is in ' . s{.*/}{}r)
   foreach "$container->{folder}/outputs", $relay->logfile;
