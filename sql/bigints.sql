@@ -41,7 +41,7 @@ SELECT kafka.add_table('regress_bigints', 'defaults');
 INSERT INTO defaults VALUES (1, 2, '{3}');
 SELECT key, value FROM records('regress_bigints.public.defaults') \gx
 
-CALL kafka.drop_pipeline('regress_bigints');
+CALL kafka.drop_pipeline('regress_bigints', force => true);
 DROP TABLE t, nested, small, defaults;
 DROP TYPE pair, amount;
 DROP SERVER kafka;

@@ -56,7 +56,7 @@ SELECT kafka.alter_pipeline('regress_changed', '{"changed_header": "pg.op"}');
 SELECT kafka.alter_pipeline('regress_changed', '{"unchanged_header": ""}');
 SELECT kafka.alter_pipeline('regress_changed', '{"changed_header": "columns", "unchanged_header": "columns"}');
 
-CALL kafka.drop_pipeline('regress_changed');
+CALL kafka.drop_pipeline('regress_changed', force => true);
 DROP TABLE users;
 DROP SERVER kafka;
 DROP EXTENSION transactional_kafka;

@@ -83,7 +83,7 @@ UPDATE away SET name = 'Bea';
 SELECT * FROM records('regress_rules.public.users');
 SELECT FROM kafka.dismiss_warnings('regress_rules');
 ALTER TABLE away RENAME TO users;
-CALL kafka.drop_pipeline('regress_rules');
+CALL kafka.drop_pipeline('regress_rules', force => true);
 DROP PUBLICATION ruled;
 
 -- Columns pass through names that nobody has allowed.
@@ -396,7 +396,7 @@ ALTER TABLE orders RENAME email TO mail;
 ALTER TABLE orders DETACH PARTITION part_2;
 SELECT FROM kafka.add_table('regress_rules', 'part_2');
 SELECT "table", sent_as FROM kafka.pipeline_columns WHERE "column" = 'mail';
-CALL kafka.drop_pipeline('regress_rules');
+CALL kafka.drop_pipeline('regress_rules', force => true);
 DROP SCHEMA passing CASCADE;
 RESET search_path;
 SET client_min_messages = warning;
@@ -445,7 +445,7 @@ COMMIT;
 ALTER TABLE pg_toast.other RENAME TO another;
 RESET ROLE;
 ALTER SCHEMA told RENAME TO told_2;
-CALL kafka.drop_pipeline('regress_rules');
+CALL kafka.drop_pipeline('regress_rules', force => true);
 DROP SCHEMA told_2 CASCADE;
 DROP ROLE regress_migrator;
 
@@ -473,7 +473,7 @@ ALTER TABLE unfilled DROP pin2;
 COMMIT;
 SELECT "table" FROM kafka.warnings WHERE kind IN ('unmasked_copy', 'hidden_name') ORDER BY 1;
 
-CALL kafka.drop_pipeline('regress_copies');
+CALL kafka.drop_pipeline('regress_copies', force => true);
 DROP FUNCTION hides_pin, set_rules;
 DROP TABLE users, calls, outbox, by_mask, by_rule, by_backup, unfilled;
 DROP SERVER kafka;

@@ -84,7 +84,7 @@ INSERT INTO "a+b".orders VALUES (2);
 SELECT key FROM records('regress_tag_later.orders');
 SELECT value::json ->> 'reason' FROM records('regress_tag_later.dead_letter');
 
-CALL kafka.drop_pipeline('regress_tag_later');
+CALL kafka.drop_pipeline('regress_tag_later', force => true);
 DROP PUBLICATION regress_tag;
 DROP SCHEMA acme, zeta, "a b", "a+b" CASCADE;
 DROP TABLE lone;

@@ -53,7 +53,7 @@ SELECT kafka.resync('regress_lost', 'plans');
 SELECT pg_temp.settle();
 SELECT kind FROM kafka.warnings WHERE "table" = 'plans'::regclass;
 
-CALL kafka.drop_pipeline('regress_lost');
+CALL kafka.drop_pipeline('regress_lost', force => true);
 DROP TABLE probes, plans, passes, marks, whole, outbox;
 DROP SERVER kafka;
 DROP EXTENSION transactional_kafka;

@@ -42,8 +42,8 @@ CALL kafka.create_pipeline('regress_records_items', 'kafka', '{items}');
 INSERT INTO items VALUES (1, 7);
 SELECT * FROM records('regress_records_items.public.items') \gx
 
-CALL kafka.drop_pipeline('regress_records');
-CALL kafka.drop_pipeline('regress_records_items');
+CALL kafka.drop_pipeline('regress_records', force => true);
+CALL kafka.drop_pipeline('regress_records_items', force => true);
 DROP TABLE orders, items;
 DROP SERVER kafka;
 DROP EXTENSION transactional_kafka;

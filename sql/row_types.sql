@@ -51,7 +51,7 @@ CREATE OR REPLACE VIEW closed.v AS SELECT 1 AS a;
 CREATE OR REPLACE VIEW closed.v AS SELECT 1 AS a, 2 AS b;
 RESET ROLE;
 
-CALL kafka.drop_pipeline('regress_rows');
+CALL kafka.drop_pipeline('regress_rows', force => true);
 DROP TABLE holder, by_type, by_table, by_view, a_table;
 DROP VIEW a_view, another_view, closed.v;
 DROP TYPE a_type;

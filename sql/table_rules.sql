@@ -106,7 +106,7 @@ SET ROLE regress_migrator;
 CREATE TABLE s.secret (id int PRIMARY KEY);
 RESET ROLE;
 SELECT reason FROM unsent;
-CALL kafka.drop_pipeline('regress_tr');
+CALL kafka.drop_pipeline('regress_tr', force => true);
 DROP SCHEMA s CASCADE;
 DROP ROLE regress_migrator;
 
@@ -128,7 +128,7 @@ INSERT INTO pay_6 VALUES (6, '4716');
 SELECT * FROM records('regress_tp.pay') ORDER BY 1;
 ALTER TABLE pay_6 RENAME card_number TO card;
 SELECT * FROM records('regress_tp.pay');
-CALL kafka.drop_pipeline('regress_tp');
+CALL kafka.drop_pipeline('regress_tp', force => true);
 DROP PUBLICATION ruled;
 DROP TABLE pay_2, pay_5, pay_6;
 
@@ -150,7 +150,7 @@ ALTER TABLE pay_7 ADD card text;
 SELECT * FROM records('regress_ta.pay');
 TABLE unsent;
 
-CALL kafka.drop_pipeline('regress_ta');
+CALL kafka.drop_pipeline('regress_ta', force => true);
 DROP PUBLICATION ruled;
 DROP TABLE pay_7, pay_8;
 DROP FUNCTION set_rules;
