@@ -46,7 +46,7 @@ BEGIN
 			NULL;
 		END;
 		COMMIT;
-		PERFORM pg_sleep(0.02);
+		PERFORM pg_sleep(@{[ by_tier(0.2, 0.02) ]});
 	END LOOP;
 END \$\$;
 SQL
