@@ -15,6 +15,7 @@
 
 #include "api/drain.h"
 #include "api/operations.h"
+#include "check/advice.h"
 #include "options/permit.h"
 #include "pipelines/development.h"
 #include "pipelines/removal.h"
@@ -23,6 +24,7 @@
 #include "publishing/definition_checks.h"
 #include "publishing/definition_row.h"
 #include "topics/cluster.h"
+#include "warnings/warnings.h"
 
 PG_FUNCTION_INFO_V1(tk_drop_pipeline);
 PG_FUNCTION_INFO_V1(tk_drop_pipeline_if_exists);
@@ -55,6 +57,21 @@ tell_of_progress_topic(const TkDefinition *d, const TkState *state, bool elsewhe
 			 errhint("Unless another server runs the pipeline, you can delete that topic: "
 					 "kafka-topics.sh --bootstrap-server %s --delete --topic %s",
 					 tk_name_bootstrap_servers(d->server), state->progress_topic)));
+}
+
+/* Names the tables whose topics may differ from them, because the view that says so loses their warnings. */
+static void
+tell_of_warnings(const TkDefinition *d)
+{
+	List	   *names = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_find_warned_tables(d, tk_verifiable_kinds()))
+		names = lappend(names, tk_qualified_name(lfirst_oid(lc)));
+	if (names != NIL)
+		ereport(NOTICE,
+				(errmsg("pipeline \"%s\" leaves topics that may differ from their tables", d->name),
+				 errdetail("The warnings of these tables are dropped with the pipeline: %s.", tk_join_first_names(names))));
 }
 
 /* Removes a pipeline that is marked as "dropping" within this transaction.  The slot goes after the commit. */
@@ -102,6 +119,8 @@ drop_pipeline(FunctionCallInfo fcinfo)
 	tk_begin_privileged(&saved);
 	tk_state_load(d, &state);
 	elsewhere = may_run_elsewhere(d);
+	if (state.started)
+		tell_of_warnings(d);
 	generation = tk_update_definition(d->pipeline_id, "dropping = true, enabled = false", true);
 	tk_end_privileged(&saved);
 	if (at_commit)

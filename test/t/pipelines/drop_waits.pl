@@ -103,7 +103,10 @@ SQL
 	$holder->query_safe('BEGIN; LOCK keyless');    # so that auto_repair can't give this table up
 	is(query($node, "SELECT kafka.find_unsent('$_', '1min')"), '', "$_ owes no repair") foreach qw(dw_lasting dw_manual);
 	$holder->quit;
-	query($node, "CALL kafka.drop_pipeline('$_')") foreach qw(dw_lasting dw_manual);
+	like(try_sql($node, q(CALL kafka.drop_pipeline('dw_lasting'))),
+		qr/"dw_lasting" leaves topics that may differ.*\nDETAIL: .*: public.keyless, public.parts\.$/m,
+		'the call names the tables whose warnings it drops');
+	query($node, q(CALL kafka.drop_pipeline('dw_manual')));
 	query($node, q(BEGIN; TRUNCATE dw_own; CALL kafka.drop_pipeline('dw_own'); COMMIT));
 
 	# The next attempt is put off, as after many failures.
@@ -167,7 +170,8 @@ subtest 'a relay waits for the changes at its source' => sub {
 	query($relay, q(ALTER SUBSCRIPTION kafka_relay_dw ENABLE));
 	relay_becomes($relay, qr/^running/, 'the relay goes on');
 	query($source, 'INSERT INTO orders SELECT generate_series(2001, 4000)');
-	query($relay, q(CALL kafka.drop_pipeline('dw_relay')));
+	unlike(try_sql($relay, q(CALL kafka.drop_pipeline('dw_relay'))), qr/ERROR|may differ/,
+		'the call names no table of a pipeline without warnings');
 	is(list_ids('dw_relay.public.orders'), join(' ', 1 .. 4000), 'Kafka has each row');
 	is(count_pipelines($relay), 0, 'the pipeline is gone');
 
