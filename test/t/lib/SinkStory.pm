@@ -45,6 +45,7 @@ my @migrations = (
 	[ wider_type       => 'ALTER TABLE orders ALTER quantity TYPE bigint',
 		'CREATE OR REPLACE FUNCTION app.make_quantity() RETURNS bigint RETURN 9007199254740992 + app.pick(99)' ],
 	[ dropped_column => 'ALTER TABLE orders DROP fax' ]);
+my $writes_per_second = by_tier(15, 40);
 my @running;
 
 # Returns a file of the recipe. Only the pipeline's name and the addresses are the test's.
@@ -101,7 +102,7 @@ sub await_writes
 {
 	my ($self) = @_;
 	my $read = sub { query($self->{source}, 'SELECT last_value FROM app.rounds') };
-	my $goal = $read->() + 40;
+	my $goal = $read->() + $writes_per_second;
 
 	wait_until { $read->() >= $goal } 'the writers';
 	return;
@@ -112,7 +113,8 @@ sub start_writers
 	my ($self) = @_;
 
 	$self->{writers} = IPC::Run::start(
-		[ qw(pgbench -n -c 2 -R 40 -T 3600 -f), "$self->{folder}/write.sql", $self->{source}->connstr('postgres') ],
+		[ qw(pgbench -n -c 2 -T 3600 -R), $writes_per_second, '-f', "$self->{folder}/write.sql",
+			$self->{source}->connstr('postgres') ],
 		'<', '/dev/null', '>>', "$PostgreSQL::Test::Utils::log_path/$self->{name}_writers.log", '2>&1');
 	return $self->await_writes;
 }

@@ -337,7 +337,8 @@ is(scalar(() = run(qw(status --all)) =~ /^ odd +\| public.many_\d+ +\| cloned.pu
 is(run('remove', '--yes', '--force', '--timeout', 1) =~ s/:.*//sr, 0, 'the relay is removed');
 
 #
-# The cases of all kinds. With a file, tables join and stay by "include", so not_sent and replaced need other causes.
+# The cases of all kinds, of which the short tier has a few. With a file, tables join and stay by "include", so
+# not_sent and replaced need other causes.
 #
 my %differences = (
 	rewritten => { kind => 'rewritten' },    # the file's "resend_history" is false
@@ -347,7 +348,7 @@ my @cases = map { +{ %$_, %{ $differences{ $_->{name} } // {} } } } list_relay_c
 
 %in = (database => 'cases');
 query($source, 'CREATE DATABASE cases');
-try_cases('cases', {}, {}, grep { !$_->{lossy} } @cases);
+try_cases('cases', {}, {}, grep { !$_->{lossy} && ($_->{short} || is_check_all()) } @cases);
 
 %in = (database => 'lossy');
 query($source, q(CREATE DATABASE lossy ENCODING 'SQL_ASCII' LOCALE 'C' TEMPLATE template0));

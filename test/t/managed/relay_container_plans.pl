@@ -242,12 +242,19 @@ foreach my $role (qw(reader administrator))
 	compare_with_plan($plan, join ', ', 'the first file', @first);
 
 	my @steps = shuffle(@changes, @slips);
-	foreach my $step (@steps[ 0 .. by_tier(11, $#steps) ])
+	foreach my $step (@steps[ 0 .. by_tier(3, $#steps) ])
 	{
 		my $changed = dclone($file);
 		my $what = join ', ', map { change($changed, @$_) } $step, map { $changes[ rand @changes ] } 1 .. int rand 3;
 
 		$file = $changed if try_file($changed, $what) && !grep { $_ == $step } @slips;
+	}
+
+	# The short tier takes the remaining steps with one role.
+	if ($role eq 'reader' && !is_check_all())
+	{
+		$container->kill_all;
+		next;
 	}
 
 	# With the second patterns the pipeline would take the copies that the relay gives up at the same time. With the

@@ -95,7 +95,7 @@ sub has_no_warning
 start_relay();
 catch_up($relay);
 query($source, q(SELECT pg_create_logical_replication_slot('oracle', 'test_decoding')));
-my $load = IPC::Run::start([ qw(pgbench -n -c 3 -R 40 -T 3600 -f), $script, $source->connstr('postgres') ],
+my $load = IPC::Run::start([ qw(pgbench -n -c 3 -T 3600 -R), by_tier(15, 40), '-f', $script, $source->connstr('postgres') ],
 	'>&', \my $output);
 
 my @steps = qw(transaction-decoded after-begin after-append checkpoint-triggered after-progress-append
