@@ -127,7 +127,8 @@ tk_check_keyless_record(const TkEntryCopy *pipeline, const char *topic)
 {
 	Admission  *admission = enter_admission(pipeline->pipeline_id, topic);
 
-	if (tk_now_us() < admission->lasts_until_us)
+	/* produce() must work until an older catalog is updated, although nothing can be read from that. */
+	if (tk_now_us() < admission->lasts_until_us || tk_is_catalog_outdated())
 		return;
 	SPI_connect();
 	(void) tk_run_subtransaction(renew_admission, admission);
