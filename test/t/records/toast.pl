@@ -121,7 +121,7 @@ is(query($node, q(SELECT toast_fetches_total, toast_misses_total FROM kafka.metr
 fails_with(
 	$node,
 	q(SELECT kafka.alter_pipeline('to_never', '{"toast": "always"}')),
-	qr/must be "fetch" or "placeholder"/,
+	qr/must be "fetch", "placeholder" or "by_topic"/,
 	'another word is refused');
 drop_pipelines('to_default', 'to_never');
 
