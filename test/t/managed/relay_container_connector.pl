@@ -121,21 +121,21 @@ sub lose_waiting_pipeline
 	return;
 }
 
-query($source, "SELECT pg_create_logical_replication_slot('$_', 'pgoutput')") foreach qw(kept dropped);
-lose_waiting_pipeline('kept', 'SELECT');
-$container->health_becomes(qr/^1: .*is before pipeline "kept" began/s,
+query($source, "SELECT pg_create_logical_replication_slot('$_', 'pgoutput')") foreach qw(resumed dropped);
+lose_waiting_pipeline('resumed', 'SELECT');
+$container->health_becomes(qr/^1: .*is before pipeline "resumed" began/s,
 	"a successor refuses the lost pipeline's offset");
 my ($command) = $container->run_script(['apply']) =~ /running container instead: (.*)/;
 stop_connector();
 like($container->run_shell($command), qr/^0: .*sends what the source has committed after/s, 'the hint gives a new one');
 like($container->run_script(['apply']), qr/^0: /, '... and the old one can stay in the file');
 catch_up($relay);
-is_deeply([ map { value($_)->{after} } consume('kept.public.orders') ], [ { id => 7 } ], 'the pipeline goes on there');
+is_deeply([ map { value($_)->{after} } consume('resumed.public.orders') ], [ { id => 7 } ], 'the pipeline goes on there');
 
 lose_waiting_pipeline('dropped', q(SELECT pg_drop_replication_slot('dropped')));
 $container->health_becomes(qr/^1: .*pipeline "dropped" can't begin at "start_offset"/s,
 	"a successor refuses an offset without the connector's slot");
-is(query($relay, q(SELECT string_agg(name, ' ' ORDER BY name) FROM kafka.pipeline)), 'heir_orders kept',
+is(query($relay, q(SELECT string_agg(name, ' ' ORDER BY name) FROM kafka.pipeline)), 'heir_orders resumed',
 	'... and continues only the pipelines that had taken over');
 ($command) = $container->run_script(['apply']) =~ /only a topic has: (.*)/;
 $container->write_file("$file    start_offset: ''\n");

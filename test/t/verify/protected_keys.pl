@@ -27,27 +27,27 @@ subtest 'two shards have the same names for their pipeline, database and table' 
 	foreach my $node ($eu, $us)
 	{
 		query($node, 'CREATE TABLE orders (id int PRIMARY KEY)');
-		create_pipeline($node, 'shards', tables => ['orders']);
+		create_pipeline($node, 'alike', tables => ['orders']);
 	}
 	foreach my $id (1 .. 6)
 	{
 		my $node = $id % 2 ? $eu : $us;
 
 		query($node, "INSERT INTO orders VALUES ($id)");
-		settle($node, 'shards');
+		settle($node, 'alike');
 	}
 
 	# Row 5 is copied to the other shard, and a program without transactions imitates a record.
 	query($us, 'INSERT INTO orders VALUES (5)');
-	settle($us, 'shards');
-	my ($record) = consume('shards.public.orders');
-	plant('shards.public.orders', { key => '{"id":7}', value => $record->{payload} =~ s/"id":\d/"id":7/r });
+	settle($us, 'alike');
+	my ($record) = consume('alike.public.orders');
+	plant('alike.public.orders', { key => '{"id":7}', value => $record->{payload} =~ s/"id":\d/"id":7/r });
 
 	$eu->restart;
 	query($eu, 'TRUNCATE orders');
 	warnings_become($eu, "orders truncated: $others", 'the warning of a TRUNCATE stays, and says why');
-	is(list_deleted('shards.public.orders'), '{"id":1} {"id":3}', 'the shard deletes only the keys that it wrote last');
-	query($_, q(CALL kafka.drop_pipeline('shards', force => true); DROP TABLE orders)) foreach $eu, $us;
+	is(list_deleted('alike.public.orders'), '{"id":1} {"id":3}', 'the shard deletes only the keys that it wrote last');
+	query($_, q(CALL kafka.drop_pipeline('alike', force => true); DROP TABLE orders)) foreach $eu, $us;
 };
 
 subtest 'a shard that starts later' => sub {
