@@ -272,6 +272,12 @@ date_columns(const Dating *dating, const TkTableEntry *entry, bool is_key)
 	List	   *dated = NIL;
 	ListCell   *lc;
 
+	/*
+	 * Unchanged options have the change's own names.  If they don't fit, a RENAME has not changed the option, as in a
+	 * table of another owner.  The loaded numbers would hide that until the worker's next start.
+	 */
+	if (dating->past == entry)
+		return names;
 	foreach(lc, names)
 		dated = lappend(dated, date_name(dating->table, lfirst(lc), past));
 	if (columns_fit(dating->relation, dated, is_key))
