@@ -10,6 +10,9 @@ use RegistryGate;
 use SchemaRegistry;
 use TransactionalKafka;
 
+# An automatic repair would send the rows that a test has left out.
+use_options(auto_repair => 'off');
+
 my $registry = SchemaRegistry->new(private => is_check_all());
 my $gate     = RegistryGate->new($registry->url);
 my $node     = new_node('main');

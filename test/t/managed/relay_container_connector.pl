@@ -153,7 +153,7 @@ $container->lose_volume;
 $container->start;
 $container->log_shows(qr/agree with the file/, 'a successor continues all pipelines');
 is(query($relay, q(SELECT name, coalesce(options ->> 'snapshot', 'initial') FROM kafka.pipeline ORDER BY 1)),
-	"dropped|initial\nheir_orders|none\nkept|none", 'each successor has snapshots only if its lost pipeline had them');
+	"dropped|initial\nheir_orders|none\nresumed|none", 'each successor has snapshots only if its lost pipeline had them');
 
 $container->kill_all;
 unlike(slurp_file($_), qr/not_to_be_shown/, 'no password is in ' . s{.*/}{}r)
