@@ -9,6 +9,9 @@ use Scenario qw(let_worker_fail is_caught_up);
 use Test::More;
 use TransactionalKafka;
 
+# An automatic repair would send the row that a test skips.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main');
 query($node, 'CREATE EXTENSION transactional_kafka');
 create_server($node);

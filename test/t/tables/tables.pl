@@ -16,6 +16,9 @@ use TransactionalKafka;
 
 use PostgreSQL::Test::Utils;
 
+# An automatic repair would send rows again after a change of their columns.
+use_options(auto_repair => 'off');
+
 seed();
 my $changes = $ENV{TK_CHANGES} || by_tier(6, 16);
 
