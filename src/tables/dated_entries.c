@@ -273,8 +273,8 @@ date_columns(const Dating *dating, const TkTableEntry *entry, bool is_key)
 	ListCell   *lc;
 
 	/*
-	 * Unchanged options have the change's own names.  If they don't fit, a RENAME has not changed the option, as in a
-	 * table of another owner.  The loaded numbers would hide that until the worker's next start.
+	 * Unchanged options have the change's own names.  If they don't fit, a RENAME has not changed the option, as
+	 * in a table of another owner.  The loaded numbers would hide that until the worker's next start.
 	 */
 	if (dating->past == entry)
 		return names;
