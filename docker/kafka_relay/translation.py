@@ -52,7 +52,7 @@ def check_connector(session: Session, wanted: Pipeline) -> list[Problem]:
 
 
 def translate(session: Session, wanted: Pipeline, complete: Callable[[Options], Options]) -> Translation:
-    """Returns the translation of a pipeline's connector. A successor keeps the lost pipeline's snapshots, repairs and codec.
+    """Translates a pipeline's connector. A successor keeps the lost pipeline's snapshots, repairs and codec.
 
     complete() adds the file's options to those of a translation.
     """

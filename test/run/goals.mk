@@ -12,7 +12,7 @@
 ## Everyday tests
 ##   make quick              the fastest and most telling tests, in two minutes
 ##   make check              one telling test for each promise, in seven minutes; installs what is missing (Debian)
-##   make check-more         all other tests at their short sizes, in about 35 minutes
+##   make check-more         all other tests at their short sizes, in about 40 minutes
 ##   make unit               the unit tests of the pure parts only
 ##   make test_oversize      one unit test; those that need a Kafka broker run by "test/check unit NAME"
 ##   make lint               clang-tidy (briefly; in depth in "make check-all"), the layout of C files, shellcheck,
