@@ -293,6 +293,8 @@ my $topic = query($second->{node}, qq(SELECT topic FROM kafka.pipeline_tables WH
 is_deeply([ map { value($_)->{after} } consume_until($topic, 1) ], [ { id => 1 } ],
 	'the hint of a late mask gives a topic with all rows, and without the values');
 
+# The warning of the TRUNCATE must stay until the status has shown it.
+query($second->{node}, q(SELECT kafka.alter_pipeline(name, '{"auto_repair": "off"}') FROM kafka.pipeline));
 query($source, "CREATE TABLE keyless_$_ (id int)", database => 'staging') foreach 1 .. 6;
 query($source, 'TRUNCATE t', database => 'staging');
 catch_up($second->{node});
