@@ -137,6 +137,7 @@ struct TkProducer
 	int32_t		refused_partition;
 	TkNap	   *nap;			/* NULL = librdkafka's main thread doesn't spin */
 	TkDescriber *describer;		/* NULL = nobody asks for descriptions of transactions */
+	int			first_description_ms;	/* how long the first description is awaited; 0 = that wait is over */
 	bool		asked;			/* the describer was asked about this transaction */
 	bool		asked_early;	/* likewise, by librdkafka's thread because the coordinator is distant; atomic */
 	bool		watched;		/* the interceptors on_request() and on_response() are installed */
@@ -722,6 +723,7 @@ tk_producer_create(const TkKafkaConf *user, const char *transactional_id, int tr
 	p->batch_bytes = conf_size(p, "batch.size");
 	p->batch_records = conf_size(p, "batch.num.messages");
 	p->awaited_in_vain = -1;
+	p->first_description_ms = transaction_timeout_ms / 4;
 	p->queue_headed = tk_conf_has(user, "queue.buffering.max.messages") ? LONG_MAX : QUEUE_HEADED;
 	return p;
 }
@@ -746,6 +748,9 @@ tk_producer_description(TkProducer *p, int timeout_ms, TkTransactionDescription 
 		tk_fail(error, TK_KAFKA_RETRY, TK_CAUSE_OTHER, 0, "nobody asked");
 		return false;
 	}
+	if (timeout_ms < p->first_description_ms)
+		timeout_ms = p->first_description_ms;
+	p->first_description_ms = 0;
 	return tk_describer_answer(p->describer, timeout_ms, description, error);
 }
 

@@ -31,7 +31,12 @@ extern TkProducer *tk_producer_create(const TkKafkaConf *conf, const char *trans
  */
 extern void tk_producer_describe_by(TkProducer *p, TkDescriber *describer);
 
-/* Returns the answer about the open transaction, like tk_describer_answer(). */
+/*
+ * Returns the answer about the open transaction, like tk_describer_answer().
+ * Only a description tells the producer's id, which later proves who has
+ * written its records.  So a producer's first call waits for up to a quarter
+ * of the transaction timeout, even if timeout_ms is less.
+ */
 extern bool tk_producer_description(TkProducer *p, int timeout_ms, TkTransactionDescription *description,
 									TkKafkaError *error);
 

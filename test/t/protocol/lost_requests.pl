@@ -240,6 +240,20 @@ subtest 'the coordinator does not describe the transaction' => sub {
 	$scenario->other_offsets($held, 'no description');
 };
 
+subtest 'the coordinator is slow to describe the first transaction of a producer' => sub {
+	query($node, q(CALL kafka.pause('lost')));
+	query($node, 'UPDATE kafka.written_topic SET producers = NULL');
+	query($node, q(CALL kafka.resume('lost')));
+	wait_for_state($node, 'lost', 'running');
+	$proxy->rule('lose-answer', $describe);
+	$workload->run(transactions => 1);
+	is(query($node, q{SELECT kafka.wait_for(timeout => '1500ms')}), 'f', 'the first checkpoint waits for the description');
+	$proxy->rule('pass');
+	$proxy->hang_up;
+	$scenario->heals('a slow first description');
+	isnt(query($node, 'SELECT count(producers) FROM kafka.written_topic'), 0, "the producer's id is stored");
+};
+
 subtest 'one partition\'s delivery fails at flush' => sub {
 	my $pid = worker_pid($node, 'lost');
 	my $newest = query($node, 'SELECT max(checkpoint_id) FROM kafka.checkpoint');
