@@ -259,6 +259,7 @@ def make_schema() -> Schema:
         "source": describe(make_source(), "the database that the relay follows, and the relay's options"),
         "kafka": describe(make_kafka(), "Kafka's settings, also the secrets"),
         "metrics": describe(any_of(refer("text"), NULL), "a port, or an address and a port"),
+        "column_rules": describe(refer("pipeline/properties/column_rules"), "the rules for all pipelines"),
         "pipelines": describe(mapping(refer("pipeline")) | {"minProperties": 1}, "each pipeline with its options"),
         "allow": describe(any_of(one_or_more(code), NULL),
                           'the codes by which "plan" names changes that need permission'),

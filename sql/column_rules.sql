@@ -160,16 +160,18 @@ SELECT FROM kafka.add_table('regress_rules', 'open_1');
 SELECT FROM kafka.set_table('regress_rules', 'open_1', '{"mask": {"email": "omit"}}');
 TABLE kept;
 ROLLBACK;
--- So are the mask that a parent has from a dropped child, and the masks of columns that a swap may have renamed.
+-- A child keeps its mask under a parent. A swap may have renamed a column with a kept mask, so new ones are omitted.
 BEGIN;
 CREATE TABLE child (id int PRIMARY KEY, note text, email text);
 SELECT FROM set_rules('[{"pattern": ".*\\.note", "mask": "omit"}]');
 ALTER TABLE child RENAME note TO state;
 SELECT FROM kafka.dismiss_warnings('regress_rules');
 ALTER TABLE child INHERIT orders;
-SELECT reason FROM kafka.warnings WHERE kind = 'kept_hidden';
+SELECT "table", sent_as FROM kafka.pipeline_columns WHERE "column" = 'state' ORDER BY "table"::text;
 DROP TABLE child;
-SELECT FROM kafka.set_table('regress_rules', 'orders', '{"mask": {"email": "omit"}}');
+ALTER TABLE orders DROP state;
+ALTER TABLE orders ADD note text;
+ALTER TABLE orders RENAME note TO state;
 TABLE kept;
 CREATE TABLE orders_new (id int PRIMARY KEY, total text, email text);
 DROP TABLE orders;
@@ -461,15 +463,15 @@ CALL kafka.create_pipeline('regress_copies', 'kafka', options => '{"include": "p
 SELECT kafka.wait_for_snapshots('regress_copies');
 BEGIN;
 CREATE TABLE by_backup (LIKE by_rule INCLUDING ALL);
-ALTER TABLE by_mask ADD pin_new text;
-UPDATE by_mask SET pin_new = pin;
+ALTER TABLE by_mask ADD pin_text text;
+UPDATE by_mask SET pin_text = pin;
 ALTER TABLE by_mask DROP pin;
-ALTER TABLE by_mask RENAME pin_new TO pin;
-ALTER TABLE by_rule ADD pin2 text;
-UPDATE by_rule SET pin2 = pin;
-ALTER TABLE by_rule DROP pin2;
-ALTER TABLE unfilled ADD pin2 text;
-ALTER TABLE unfilled DROP pin2;
+ALTER TABLE by_mask RENAME pin_text TO pin;
+ALTER TABLE by_rule ADD pin_hex text;
+UPDATE by_rule SET pin_hex = pin;
+ALTER TABLE by_rule DROP pin_hex;
+ALTER TABLE unfilled ADD pin_hex text;
+ALTER TABLE unfilled DROP pin_hex;
 COMMIT;
 SELECT "table" FROM kafka.warnings WHERE kind IN ('unmasked_copy', 'hidden_name') ORDER BY 1;
 

@@ -11,7 +11,7 @@ from itertools import count
 
 import yaml
 
-from .guesses import looks_secret, propose_mask
+from .guesses import propose_mask
 from .inventory import PASSWORD_VARIABLE, Source, Table
 from .sinks import Sink, format_creation, give_key, is_link
 
@@ -87,7 +87,7 @@ def guess_columns(tables: list[Table]) -> list[Guess]:
     for guess in guesses:
         for column, category in guess.table.columns.items():
             is_key = fold_name(guess.table, column) in keys
-            if looks_secret(guess.table.name, column, category):
+            if column in guess.table.secrets:
                 (guess.secret_keys if is_key else guess.secrets).append(column)
             elif mask := propose_mask(guess.table.name, column, category):
                 guess.personal.setdefault("hash" if is_key else mask, []).append(column)
@@ -228,8 +228,11 @@ class Draft:
                     for mask, columns in each.personal.items()]
         omits = bool(omitted) and not self.connector
         has_rules = omits or self.unwritable
-        yield "# These rules are GUESSES by the names of today's columns. Any other column is SENT IN CLEAR, also a new"
-        yield '# one. "kafka-relay plan" lists all columns. Choose masks before the first start sends the rows.'
+        if not self.connector:
+            yield "# A later column whose name looks like a secret is omitted too, with a warning, unless it is a key."
+            yield "omit_secrets: true"
+        yield "# These rules are GUESSES by the names of today's columns. Any other column is SENT IN CLEAR."
+        yield '# "kafka-relay plan" lists all columns. Choose masks before the first start sends the rows.'
         yield '# A proposed rule counts when you remove its "# "' + ', and that of "column_rules"' * (
             not has_rules) + "."
         yield "column_rules:" if has_rules else "# column_rules:"

@@ -52,9 +52,9 @@ SELECT p.name AS pipeline, w."table"::bigint AS oid, kind, reason, hint,
     EXISTS (SELECT FROM pg_foreign_table WHERE ftrelid = member) AS is_foreign,
     EXISTS (SELECT FROM kafka.copy_request r
         WHERE (r.pipeline_id, r."table", r.kind) = (w.pipeline_id, member, 'topic')) AS lacks_topic,
-    CASE kind WHEN 'hidden_name' THEN ARRAY(SELECT "column" FROM kafka.column_event e
-            WHERE (e.pipeline_id, e."table", event) = (w.pipeline_id, w."table", 'warned_of_name') ORDER BY 1)
-        ELSE ARRAY(SELECT key FROM jsonb_each(t.kept_hidden) WHERE value = 'true' ORDER BY 1) END AS kept_columns,
+    ARRAY(SELECT "column" FROM kafka.column_event e WHERE (e.pipeline_id, e."table") = (w.pipeline_id, w."table")
+        AND event = CASE kind WHEN 'hidden_name' THEN 'warned_of_name' ELSE 'warned_of_kept' END
+        ORDER BY 1) AS kept_columns,
     w.traits & 10 IS NOT DISTINCT FROM 2 AS lacks_column -- TK_TRAIT_OF_COLUMN without TK_TRAIT_QUOTES_RULE
 FROM (SELECT DISTINCT ON (pipeline_id, "table", kind) * FROM kafka.warning WHERE NOT dismissed
         ORDER BY pipeline_id, "table", kind, latest DESC) w JOIN kafka.pipeline p USING (pipeline_id)

@@ -31,11 +31,7 @@ class Column:
     sent_as: str
     mask: Any = None
     pattern: str | None = None
-
-    def measure_exposure(self) -> float:
-        if self.sent_as == "truncate":
-            return 2 + float(self.mask["truncate"])
-        return {"clear": math.inf, "hash": 1}.get(self.sent_as, 0)
+    exposure: float = math.inf  # by kafka.rank_mask(); it is higher the more the column reveals
 
     def to_field(self) -> object:
         """It doesn't count whether a rule, a mask or a list has chosen the form."""
@@ -201,7 +197,7 @@ def object_to_table(table: str, before: State, after: State) -> Iterator[Objecti
         if name in (old.key or []) and str(now) != str(was):
             yield Objection("key_column", (table, name), was.to_field(), now.to_field(),
                             f'column "{name}" of the key of table {table} would be {now} instead of {was}')
-        elif now.measure_exposure() > was.measure_exposure():
+        elif now.exposure > was.exposure:
             yield Objection("column", (table, name), was.to_field(), now.to_field(),
                             f'column "{name}" of table {table} would be sent {now} instead of {was}')
 
@@ -256,6 +252,13 @@ def object_to_lost_rules(before: State, after: State) -> Iterator[Objection]:
                         f'"column_rules" no longer hides later columns that match "{pattern}"')
 
 
+def object_to_lost_guess(before: State, after: State) -> Iterator[Objection]:
+    """The option omit_secrets is like a rule for later columns."""
+    if before.options.get("omit_secrets") and not after.options.get("omit_secrets"):
+        yield Objection("column_rule_lost", ("omit_secrets",), True, False,
+                        '"omit_secrets" no longer hides later columns that look like secrets')
+
+
 def object_to_lost_table_rules(before: State, after: State) -> Iterator[Objection]:
     """The same for what table_rules give to later tables."""
     old, new = list_guarded_by_rules(before.options), list_guarded_by_rules(after.options)
@@ -272,6 +275,7 @@ def object_to_change(before: State, after: State, split: SplitPattern) -> list[O
     return [*(each for table in before.tables for each in object_to_table(table, before, after)),
             *object_to_keys(before, after),
             *object_to_lost_rules(before, after),
+            *object_to_lost_guess(before, after),
             *object_to_lost_table_rules(before, after),
             *object_to_exclude(before.options.get("exclude"), after.options.get("exclude"), split)]
 
@@ -293,7 +297,7 @@ def object_to_joining(tables: dict[str, Table], other: str, sent: dict[str, Tabl
                             f'table {table} would be sent without the "where" of pipeline "{other}"')
         for name, there in sent[table].columns.items():
             here = new.columns.get(name, Column("clear"))
-            if here.measure_exposure() > there.measure_exposure():
+            if here.exposure > there.exposure:
                 yield Objection("column_hidden_elsewhere", (other, table, name), there.to_field(), here.to_field(),
                                 f'column "{name}" of table {table} would be sent {here}, but is {there} in "{other}"')
 
@@ -303,7 +307,7 @@ def find_late_masks(before: State, after: State) -> Iterator[tuple[str, list[str
     for name, old in before.tables.items():
         new = after.tables.get(name, old)
         columns = [f'"{column}" {was}' for column, was in old.columns.items()
-                   if new.columns.get(column, was).measure_exposure() < was.measure_exposure()]
+                   if new.columns.get(column, was).exposure < was.exposure]
         if columns and old.topic in before.written_topics:
             yield name, columns
 

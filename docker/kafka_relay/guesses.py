@@ -1,36 +1,16 @@
-"""Guesses by a column's name and type whether it has secrets or personal data. It sees no value, so it errs both ways.
+"""Guesses by a column's name and type whether it has personal data. It sees no value, so it errs both ways.
 
-A name is split into words, and its last words say what the column has: reset_token is a token, but token_id and
-token_expiry are not. Words for the form of a value, as in password_hash, are passed over.
+A name is split into words, and its last words say what the column has: contact_email is an address, but email_count
+is not. Words for the form of a value, as in email_lower, are passed over. kafka.looks_secret() guesses the secrets.
 """
 import re
 
-# The categories of pg_type that can't hold a secret: booleans, times, intervals, enums and ranges
+# The categories of pg_type that can't hold most personal data: booleans, times, intervals, enums and ranges
 PLAIN_CATEGORIES = "BDTER"
 NUMBERS = "N"
 
 FORM = (r"(_(hash|hashed|digest|encrypted|enc|ciphertext|crypt|plain|plaintext|raw|value|text|json|data|pem|b64|base64"
         r"|hex|bytes|md5|sha|bcrypt|iv|old|new|lower|normalized|canonical|\d+))*")
-
-SECRET = r"""
-    \w*(password|passwd|passphrase|secret)s? | pwd | (db|smtp|user|admin|ftp)_?pass | passcode | salt | credentials?
-  | (api|access|auth|refresh|bearer)?_?tokens? | jwt | otp | totp | (otp|totp|mfa|2_fa)_(seed|code) | cookies?
-  | (api|access|secret|private|priv|auth|signing|encryption|master|session|license|recovery|activation|reset|hmac
-     |ssh|client|push)_?keys?
-  | (recovery|backup|reset|verification|confirmation|activation|auth|authorization|security)_codes?
-  | (registration|activation|confirmation|reset)_hash | auth_data
-  | session_(data|dict) | (connection|conn)_?(string|str|uri|url) | dsn | (database|webhook)_url | cvv | cvc"""
-SECRET_NUMBER = "pin | otp | cvv | cvc | passcode | (security|verification)_code"
-
-# In a table with such a name these columns have the secret.
-OF_SECRETS = "session | credential | secret | token | api_?key | variable | connection"
-CONTENT = r"data | val(ue)? | payload | result | extra | \w*dict"
-OF_LOGINS, LOGIN_ID = "session | token | api_?key", "key | session_id | sid"
-
-# Such tokens are positions in a stream, or units of text. That of a lock only names its holder.
-NO_SECRET = r"""
-    (page|next|prev|previous|last|continuation|pagination|sync|stream|from|to|since|resume|batch|lock
-     |total|input|output|prompt|completion|max|num|search)_tokens? | (has|is|use|uses|needs|requires?)_\w+"""
 
 # A hash keeps such values comparable.
 IDENTIFYING = r"""
@@ -56,17 +36,6 @@ def split_words(name: str) -> str:
 
 def ends_with(pattern: str, words: str, form: str = FORM) -> bool:
     return bool(re.search(f"(^|_)({pattern}){form}$", words, re.VERBOSE))
-
-
-def looks_secret(table: str, column: str, category: str) -> bool:
-    of_table, words = split_words(table), split_words(column)
-    if category in PLAIN_CATEGORIES or re.fullmatch(rf"(\w+_)?({NO_SECRET})", words, re.VERBOSE):
-        return False
-    if category == NUMBERS or words == "token" and ends_with("locks?", of_table, r"(_\w+)?"):
-        return ends_with(SECRET_NUMBER, words)
-    return ends_with(f"{SECRET} | {SECRET_NUMBER}", words) or any(
-        ends_with(tables, of_table, "s?") and re.fullmatch(columns, words, re.VERBOSE)
-        for tables, columns in ((OF_SECRETS, CONTENT), (OF_LOGINS, LOGIN_ID)))
 
 
 def propose_mask(table: str, column: str, category: str) -> str | None:

@@ -127,16 +127,16 @@ def lift_masks(step: PipelineStep, masks: dict[str, list[str]]) -> None:
                 step.session.run("SELECT kafka.set_table(%s, %s::regclass, %s)", step.name, table, {"mask": weaker})
 
 
-def find_mask(note: Options, column: Options, is_same_table: bool = True) -> Column | None:
+def find_mask(session: Session, note: Options, column: Options, is_same_table: bool = True) -> Column | None:
     """A column may have been renamed since the note."""
     masks = [each["mask"] for each in note.get("hidden", [])
              if each["name"] == column["name"] or is_same_table and each["number"] == column["number"]]
-    return min((Column(mask if isinstance(mask, str) else next(iter(mask)), mask) for mask in masks),
-               key=Column.measure_exposure, default=None)
+    return choose_stricter(*(Column(mask if isinstance(mask, str) else next(iter(mask)), mask,
+                                    exposure=session.rank_mask(mask)) for mask in masks)) if masks else None
 
 
 def choose_stricter(*columns: Column) -> Column:
-    return min(columns, key=Column.measure_exposure)
+    return min(columns, key=lambda column: column.exposure)
 
 
 def mark_filters(rule: Options) -> Options:
@@ -213,7 +213,7 @@ class Review:
         split, (exclude, _) = self.session.split_pattern, split_hold(self.rules.get("exclude"))
         needless = (set(list_alternatives(self.session.fetch("SELECT exclude FROM kafka.relay"), split))
                     - set(list_alternatives(after.options.get("exclude"), split)))
-        return omit(after.options, ["include", "column_rules"]) | self.rules | {
+        return omit(after.options, ["include", "column_rules", "omit_secrets"]) | self.rules | {
             "exclude": [part for part in list_alternatives(exclude, split) if part not in needless],
             "table_rules": [mark_filters(rule) for rule in list_rules(self.rules, "table_rules")]}
 
@@ -223,16 +223,17 @@ class Review:
                        keys=dict(after.keys), tables={
                            name: replace(table, columns=dict(table.columns))
                            for name, table in omit(after.tables, self.list_joining(after)).items()})
-        reshaped = {each.table for each in self.differences if each.kind == "option" and each.name != "column_rules"}
+        reshaped = {each.table for each in self.differences
+                    if each.kind == "option" and each.name not in ("column_rules", "omit_secrets")}
         masks: dict[tuple[str, str], Column] = {}
         for name, own, note, is_current, columns, last in self.session.run(LIST_PAIRS, self.step.name, self.step.name):
             if not (table := lost.tables.get(name)):
                 continue
             for column in (each for each in columns if each["name"] in table.columns):
                 key = name, column["name"]
-                if mask := find_mask(note, column, note["oid"] == own["oid"]):
+                if mask := find_mask(self.session, note, column, note["oid"] == own["oid"]):
                     masks[key] = choose_stricter(mask, masks.get(key, CLEAR))
-                elif is_current and last and column["number"] <= last and find_mask(own, column):
+                elif is_current and last and column["number"] <= last and find_mask(self.session, own, column):
                     masks.setdefault(key, CLEAR)
             self.has_new_filter |= is_current and "where" in own and "where" not in note
             if is_current and "forms" in note and not reshaped.isdisjoint([None, name]):
@@ -286,7 +287,7 @@ class Review:
         return bool(self.differences) or self.has_new_filter or any(
             list_alternatives(lost.options.get(key), split) != list_alternatives(after.options.get(key), split)
             for key in ("include", "exclude")) or any(
-            after.tables[name].columns[column].measure_exposure() != was.measure_exposure()
+            after.tables[name].columns[column].exposure != was.exposure
             for name, table in lost.tables.items() for column, was in table.columns.items())
 
     def had_sources_include(self, rules: Options) -> bool:
@@ -306,7 +307,7 @@ class Review:
             for column, was in ruled.tables[name].columns.items() if name in ruled.tables else ():
                 if was.pattern and column in table.columns:
                     table.columns[column] = replace(choose_stricter(was, table.columns[column]), pattern=was.pattern)
-                    if was.measure_exposure() < bare.tables[name].columns[column].measure_exposure():
+                    if was.exposure < bare.tables[name].columns[column].exposure:
                         kept.discard((name, column))
         reveals = [each for table in lost.tables for each in object_to_table(table, lost, bare)
                    if each.kind in ("column", "key_column")]

@@ -11,13 +11,18 @@ from psycopg.conninfo import make_conninfo
 
 from .connector import convert_connector
 from .draft import Draft
-from .inventory import PASSWORD_VARIABLE, Source, inspect_source
+from .inventory import PASSWORD_VARIABLE, Source, Table, inspect_source
 from .problems import BadUsage, Problem, say
 from .properties import read_lines
+from .scratch import open_scratch_session
 from .sinks import find_sink
 from .texts import read_text
 
 MAX_NAME = 40
+
+LIST_SECRETS = """
+SELECT number, "column" FROM unnest(%s::int[], %s::text[], %s::text[], %s::text[]) c (number, name, "column", category)
+WHERE kafka.looks_secret(name, "column", category::"char")"""
 
 # A connector's properties database.*, with libpq's names
 CONNECTOR_LOGIN = {"hostname": "host"} | {name: name for name in (
@@ -57,6 +62,15 @@ def find_connector_login(connector: str) -> dict[str, str]:
     return login
 
 
+def guess_secrets(tables: list[Table]) -> None:
+    """The extension guesses, as it does for the option omit_secrets. The source lacks it, so a temporary server does."""
+    columns = [(number, table.name, *column) for number, table in enumerate(tables) for column in table.columns.items()]
+    if columns:
+        with open_scratch_session([]) as session:
+            for number, column in session.run(LIST_SECRETS, *map(list, zip(*columns, strict=True))):
+                tables[number].secrets.append(column)
+
+
 def print_first_file(arguments: Namespace) -> None:
     if arguments.name and not re.fullmatch(f"[a-z0-9_]{{1,{MAX_NAME}}}", arguments.name):
         raise BadUsage(f"--name takes up to {MAX_NAME} lower case letters, digits and underscores.")
@@ -72,6 +86,7 @@ def print_first_file(arguments: Namespace) -> None:
                                   arguments.name or "") if path else ""
     url = arguments.url or make_conninfo(**find_connector_login(connector))
     source = inspect_source(url, os.environ.get(PASSWORD_VARIABLE, ""), arguments.include or ".*", bool(path))
+    guess_secrets(source.tables)
     draft = Draft(source, choose_name(arguments.name, source), arguments.include, arguments.brokers,
                   str(path) if path else None, sink)
     if not draft.copied and not draft.outboxes:

@@ -115,6 +115,7 @@ class Table:
     without_old_rows: list[str] = field(default_factory=list)  # it or its partitions, unless their identity is FULL
     not_null: list[str] = field(default_factory=list)
     record_key: list[str] = field(default_factory=list)  # its replica identity, or else its primary key
+    secrets: list[str] = field(default_factory=list)  # the columns that look like secrets; "init" fills it in
 
 
 @dataclass

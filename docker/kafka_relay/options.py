@@ -35,11 +35,14 @@ def make_digest(value: object) -> str:
     return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:16]
 
 
+def find_first_none(rules: list[Any]) -> int:
+    return next((i for i, rule in enumerate(rules) if isinstance(rule, dict) and rule.get("mask") == "none"), len(rules))
+
+
 def merge_rules(base: list[Any], added: list[Any]) -> list[Any]:
     """The first match decides. So the user's masks come before the connector's rules, and "none" after them."""
-    first_none = next((i for i, rule in enumerate(added) if isinstance(rule, dict) and rule.get("mask") == "none"),
-                      len(added))
-    return added[:first_none] + base + added[first_none:]
+    place = find_first_none(added)
+    return added[:place] + base + added[place:]
 
 
 def merge(base: Options, over: Options) -> Options:

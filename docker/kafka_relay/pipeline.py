@@ -53,6 +53,11 @@ WHERE relkind IN ('r', 'p') AND nspname !~ '^(pg_|kafka_relay_|(kafka|informatio
     AND (schema = typed[1] OR kafka.is_near(typed[1], schema)) AND (name = typed[2] OR kafka.is_near(typed[2], name))
 ORDER BY name <> typed[2], schema <> typed[1], relispartition, abs(length(name) - length(typed[2])), 1"""
 
+LIST_SENT_COLUMNS = """
+SELECT "table"::text, "column", sent_as, mask, pattern,
+    CASE sent_as WHEN 'clear' THEN 'Infinity' ELSE kafka.rank_mask(coalesce(mask, '"omit"'))::float8 END
+FROM kafka.pipeline_columns WHERE pipeline = %s"""
+
 FIND_RULE = """
 SELECT min(number) FROM unnest(%s::text[]) WITH ORDINALITY r (pattern, number),
     pg_class c JOIN pg_namespace n ON n.oid = relnamespace
@@ -77,15 +82,14 @@ def read_state(session: Session, name: str) -> State:
     for table, *facts in session.run(
             'SELECT "table"::text, topic, key, filter FROM kafka.pipeline_tables WHERE pipeline = %s ORDER BY 1', name):
         state.tables[table] = Table(*facts)
-    for table, column, *facts in session.run('SELECT "table"::text, "column", sent_as, mask, pattern '
-                                             "FROM kafka.pipeline_columns WHERE pipeline = %s", name):
+    for table, column, *facts in session.run(LIST_SENT_COLUMNS, name):
         if table in state.tables:
             state.tables[table].columns[column] = Column(*facts)
     for table, options, kept in session.run(
-            'SELECT "table"::text, t.options, kept_hidden FROM kafka.pipeline_table t '
+            'SELECT "table"::text, t.options, kafka.list_kept_masks(name, "table") FROM kafka.pipeline_table t '
             "JOIN kafka.pipeline USING (pipeline_id) WHERE name = %s AND dropped_at IS NULL ORDER BY 1", name):
         state.table_options[table] = options
-        state.kept_masks[table] = [column for column in kept or {} if column in options.get("mask", {})]
+        state.kept_masks[table] = list(kept)
     state.snapshots = set(session.fetch_list(
         'SELECT "table"::regclass::text FROM kafka.snapshot JOIN kafka.pipeline USING (pipeline_id) '
         "WHERE name = %s AND finished_at IS NULL AND NOT cancelled", name))

@@ -57,7 +57,7 @@ def compare_tables(before: State, after: State) -> Iterator[str]:
         for column, now in table.columns.items():
             was = old.columns.get(column, now)
             if str(now) != str(was):
-                verb = "revealed" if now.measure_exposure() > was.measure_exposure() else "hidden"
+                verb = "revealed" if now.exposure > was.exposure else "hidden"
                 yield f'~ column "{column}" of table {name} is {verb}: {now} instead of {was}'
 
 

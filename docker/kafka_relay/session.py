@@ -176,6 +176,9 @@ class Session:
     def split_pattern(self, pattern: str) -> list[str]:
         return self.fetch_list("SELECT kafka.split_pattern(%s)", pattern)
 
+    def rank_mask(self, mask: object) -> float:
+        return float(self.fetch("SELECT kafka.rank_mask(%s::jsonb)", json.dumps(mask)))
+
     def has_own_server(self) -> bool:
         """The server's owner chooses where secrets and rows go, and writes the comment."""
         is_own = self.fetch("SELECT rolsuper FROM pg_foreign_server JOIN pg_roles r ON r.oid = srvowner "

@@ -12,11 +12,11 @@ from .connector import convert_tree, list_publications
 from .document import Node, check_expanded_size, check_file_count, measure_expanded, put, read_document
 from .java_client import Translator
 from .jdbc import JDBC_PREFIX, convert_jdbc_url
-from .options import Options, as_list, drop_nulls, qualify_tables
+from .options import Options, as_list, drop_nulls, find_first_none, qualify_tables
 from .problems import Problem, Problems, list_likely, raise_all, refuse_key
 from .properties import parse_properties
 
-TOP_KEYS = "name", "source", "kafka", "metrics", "pipelines", "allow"
+TOP_KEYS = "name", "source", "kafka", "metrics", "column_rules", "pipelines", "allow"
 SOURCE_KEYS = "url", "password", "ca", "include", "exclude"
 
 METRICS = r"(.*:)?[0-9]+", "must be a port, or an address and a port."
@@ -92,6 +92,19 @@ def read_options(members: dict[str, Node]) -> Options:
     options = {key: node.to_json(key) for key, node in members.items()}
     return {key: SWITCHES.get(str(value).lower(), value) if members[key].is_plain and key != "auto_repair" else value
             for key, value in options.items()}
+
+
+def add_common_rules(members: dict[str, Node], common: Node) -> None:
+    """Gives a pipeline the column_rules from the top of the file. No "none" of its own comes before these."""
+    own = members.get("column_rules")
+    if own is None or own.is_null():
+        members["column_rules"] = common
+        return
+    if not isinstance(own.value, list) or not isinstance(common.value, list):
+        raise Problem(f'{(common if isinstance(own.value, list) else own).place}: "column_rules" must be a list',
+                      hint="Begin each rule with a dash, as in - {pattern: '.*[.]ssn', mask: omit}.")
+    place = find_first_none([rule.to_json("column_rules") for rule in own.value])
+    members["column_rules"] = Node(own.value[:place] + common.value + own.value[place:], own.place)
 
 
 def read_pattern(node: Node, name: str) -> str:
@@ -315,6 +328,8 @@ class Inputs:
         return [self.read_pipeline(name, node, relay) for name, node in pipelines.items()]
 
     def read_pipeline(self, name: str, node: Node, relay: Relay) -> Pipeline:
+        if (common := self.top.get("column_rules")) and not common.is_null():
+            add_common_rules(node.get_members(name), common)
         members = dict(node.get_members(name))
         own = {key: members.pop(key) for key in OWN_KEYS if key in members}
         defaults = drop_nulls({"include": relay.include, "exclude": relay.exclude or None})

@@ -11,7 +11,6 @@ from importlib.resources import files
 
 import yaml
 
-from .guesses import looks_secret
 from .inventory import Table
 from .options import Options, omit
 from .problems import BadUsage
@@ -91,7 +90,7 @@ def format_creation(table: Table, name: str, omitted: Collection[str]) -> str:
 def is_link(table: Table) -> bool:
     """A table without a key that has only the ids of other rows can take all its columns as its key."""
     has_ids = len(table.types) > 1 and set(table.types.values()) <= LINK_TYPES and not table.has_nullable
-    return has_ids and not table.key and not any(looks_secret(table.name, *each) for each in table.columns.items())
+    return has_ids and not table.key and not table.secrets
 
 
 def give_key(table: Table) -> Table:

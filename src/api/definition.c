@@ -33,7 +33,7 @@
 #include "launcher/shared_topics.h"
 #include "masks/dated_rules.h"
 #include "masks/hidden_names.h"
-#include "masks/kept_hidden.h"
+#include "masks/kept_masks.h"
 #include "masks/masked.h"
 #include "masks/masked_relatives.h"
 #include "masks/table_rules.h"
@@ -230,7 +230,7 @@ create_publications(int32 pipeline_id)
 /* Writes the rows of a new pipeline and makes its publications. */
 static TkDefinition *
 insert_definition(const char *name, Oid owner, const char *server_name, Oid server, const char *publication,
-				  Oid publication_oid, Jsonb *options, List *tables, List *choices)
+				  Oid publication_oid, Jsonb *options, List *tables, List *choices, bool is_takeover)
 {
 	static TkStatement insert = {
 		"INSERT INTO kafka.pipeline (name, owner, server, server_oid, publication, publication_oid, options, old_defaults) "
@@ -261,6 +261,7 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 				 errhint("Choose another name. To replace the pipeline, first CALL kafka.drop_pipeline('%s'), "
 						 "which discards its unsent changes.", name)));
 	d = tk_definition_by_name(name);
+	d->is_takeover = is_takeover;
 	if (publication == NULL)
 		d->pipeline_id = take_free_number(d->pipeline_id);
 	tk_delete_foreign_state(d->pipeline_id);
@@ -284,6 +285,7 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 	tk_check_topics(d, InvalidOid);
 	tk_check_default_keys(d, InvalidOid);
 	tk_resume_kept_masks(d);
+	tk_follow_secrets_option(d);
 	tk_review_pipeline(d);
 	return d;
 }
@@ -433,7 +435,7 @@ create_pipeline(FunctionCallInfo fcinfo)
 
 	tk_begin_privileged(&saved);
 	d = insert_definition(name, owner, server_name, server, publication, publication_oid, raw_options,
-						  tables, choices);
+						  tables, choices, start != NULL);
 	if (options->include != NIL || options->expect != NIL || options->table_rules != NIL)
 		tk_note_redefinition(NULL, d);
 	if (publication != NULL)
@@ -632,7 +634,6 @@ follow_column_rules(const TkDefinition *old, const TkDefinition *d)
 
 	tk_check_column_rules(d);
 	tk_store_dated_rules(d);
-	tk_tighten_kept_masks(old, d);
 	tk_tighten_ruled_masks(old, d);
 	tk_prefer_stricter_rules(d, tk_tables_above_and_below(tk_tables_with_masks(d->pipeline_id)), tk_rules_of(old));
 	foreach(lc, tk_find_sent_tables(d, tk_find_warned_tables(d, TK_WARNING_BIT(TK_WARNING_NOT_SENT))))
@@ -727,6 +728,7 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	tk_check_routing(d, after);
 	if (tk_has_option(change, "table_rules"))
 		tk_check_table_rules(d);
+	tk_follow_secrets_option(d);
 	if (tk_has_option(change, "column_rules"))
 		follow_column_rules(old, d);
 	if (changes_patterns(change) || after->follow_name != before->follow_name ||

@@ -40,7 +40,7 @@
 #include "launcher/shared_topics.h"
 #include "launcher/upgraded.h"
 #include "masks/dated_rules.h"
-#include "masks/hidden_names.h"
+#include "masks/kept_masks.h"
 #include "membership/concurrent.h"
 #include "membership/identities.h"
 #include "membership/restored.h"
@@ -480,7 +480,7 @@ adopt_definition(const TkDefinition *d)
 	tk_store_time_of_restore(adopted);
 	tk_store_dated_rules(adopted);
 	tk_check_restored_options(adopted);
-	tk_remember_all_names(adopted);
+	tk_complete_name_memory(adopted);
 	tk_match_restored(adopted);
 	if (adopted->patterns.include != NULL)
 		tk_note_redefinition(adopted, adopted);

@@ -138,7 +138,8 @@ add_columns(const TkDefinition *d, const TkTableName *table, const TkTableEntry 
 {
 	const char *const origins[] = {
 		[TK_BY_MISSING_TYPE] = "missing_type",[TK_BY_COLUMNS] = "columns",[TK_BY_MASK] = "mask",
-		[TK_BY_RULE] = "column_rules",[TK_BY_NAME] = "hidden_name",[TK_BY_GENERATED] = "generated_columns",
+		[TK_BY_KEPT] = "mask",[TK_BY_RULE] = "column_rules",[TK_BY_NAME] = "hidden_name",
+		[TK_BY_GENERATED] = "generated_columns",
 		[TK_BY_DEFAULT] = entry != NULL && entry->outbox ? "outbox" : "default"
 	};
 	ListCell   *lc;

@@ -172,7 +172,7 @@ describe_options(TkDescription *description)
 			continue;
 		description->column_masks = lappend(description->column_masks,
 											tk_copy_mask(column->mask, tk_copy_name(column->name)));
-		if (column->origin == TK_BY_NAME)
+		if (column->origin == TK_BY_NAME || column->origin == TK_BY_KEPT)
 			named = lappend(named, llast(description->column_masks));
 	}
 
@@ -306,7 +306,7 @@ diff_masks(const TkDescription *before, const TkDescription *after)
 	{
 		const TkMask *old = (const TkMask *) lfirst(lc);
 
-		if (has_masked_field(after, old) && tk_shows_more(old, tk_find_mask(after->column_masks, old->column)))
+		if (has_masked_field(after, old) && tk_is_stricter(old, tk_find_mask(after->column_masks, old->column)))
 			return TK_DIFF_MASKS | TK_DIFF_MASK_LIFTED;
 	}
 	return before->masks != after->masks || omits_field(before, after) ? TK_DIFF_MASKS : 0;

@@ -7,9 +7,8 @@
  *	ALTER TABLE users DETACH PARTITION users_eu;
  *
  * After such a command the masks are decided twice, by the former names and by the present ones.  If the present ones
- * reveal a column, the rule's mask is stored in the table's option mask, which comes before the rules.  It commits with
- * the command, and from then on it follows the column as any mask does (moved_masks.c).  A table that isn't sent is
- * followed too, because it may join later.
+ * reveal a column, the table keeps the former mask (masks/kept_masks.c), which commits with the command.  A table that
+ * isn't sent is followed too, because it may join later.
  *
  * Migrations build a table under a name that nobody has allowed, and then put it into the place of a sent one, by a
  * swap or by ATTACH.  Keeping all its columns hidden would empty the records of the sent table.  So in these cases a
@@ -34,7 +33,7 @@
 #include "masks/column_events.h"
 #include "masks/hidden_names.h"
 #include "masks/inherited.h"
-#include "masks/kept_hidden.h"
+#include "masks/kept_masks.h"
 #include "masks/sent_columns.h"
 #include "options/dated_options.h"
 #include "options/option_values.h"
@@ -51,9 +50,6 @@
 #include "tables/table_key.h"
 #include "tables/table_topic.h"
 #include "topics/topic_history.h"
-
-/* A pattern that matches this name of a table or column is taken to match any. */
-#define ANY_NAME "zqxj"
 
 /* Which of the former rules may lapse */
 typedef enum Lapse
@@ -134,8 +130,8 @@ lapses(const Former *former, Lapse lapse, const TkColumnMask *column)
 	{
 		const TkRuledName *name = (const TkRuledName *) lfirst(lc);
 
-		if (tk_rule_matches(column->rule, lapse == LAPSE_CATCH_ALL ? psprintf("%s." ANY_NAME, name->schema) :
-							name->qualified, ANY_NAME))
+		if (tk_rule_matches(column->rule, lapse == LAPSE_CATCH_ALL ? psprintf("%s." TK_ANY_NAME, name->schema) :
+							name->qualified, TK_ANY_NAME))
 			return true;
 	}
 	return false;
@@ -184,20 +180,35 @@ must_keep_mask(const Former *former, const FirstMasks *first, const TkColumnMask
 		!lapses(former, former->lapse, then);
 }
 
+/* A column that was sent in clear stays so under its new name, unless its own table has hidden that name. */
 static void
+keep_clear(const TkDefinition *d, Oid relid, const char *column)
+{
+	TkNamedTable table = tk_name_table(d, relid);
+
+	if (!tk_publishes_table(d, relid) || tk_find_mask_of_name(&table, column).is_of_table)
+		return;
+	tk_remember_entry(d, tk_name_for_memory(relid), column, (TkNameEntry) {0});
+	tk_name_memory_changes();
+}
+
+/* Returns the table that has got kept masks, as a list. */
+static List *
 keep_hidden(const Former *former)
 {
 	const TkDefinition *d = former->sources.d;
 	Oid			relid = tk_find_judged_table(d, former->sources.relid);
 	TkMaskSources sources = tk_load_lasting_sources(d, relid);
 	const List *present = tk_decide_masks(&sources, tk_list_columns(relid));
+	TkNamedTable before = {.d = d,.names = former->sources.names};
+	TkNamedTable after = {.d = d,.names = sources.names};
 	List	   *kept = NIL;
 	bool		shows_more = false;
 	const FirstMasks *first;
 	ListCell   *lc;
 
 	if (sources.names == NIL)
-		return;					/* an outbox */
+		return NIL;				/* an outbox */
 	(void) tk_decide_masks(&former->sources, former->columns);
 	first = note_first_masks(former);
 	foreach(lc, former->columns)
@@ -206,32 +217,57 @@ keep_hidden(const Former *former)
 		const char *name = get_attname(former->sources.relid, then->number, true);
 		const TkColumnMask *now = tk_column_by_name(present, name != NULL ? name : "");
 		bool		is_left_to_name = now->origin == TK_BY_NAME && then->origin != TK_BY_NAME;
+		const TkMask *keeps = NULL;
+
+		if (then->mask == NULL && now->origin == TK_BY_NAME && strcmp(then->name, now->name) != 0)
+			keep_clear(d, relid, now->name);
 
 		/* The option columns follows its columns by itself. */
 		if (then->origin == TK_BY_NAME && now->number != 0 && tk_is_left_out(d, relid, now->name))
 			continue;
 
 		/*
-		 * A rule's mask is kept even if the name hides the column too, because a kept mask comes before later
-		 * rules.
+		 * A rule's mask is kept even if the name hides the column too, because a kept mask holds against later
+		 * rules.  For the same reason a kept mask goes with its table, even where a rule hides the column now.
 		 */
 		if (now->number != 0 && must_keep_mask(former, first, then, is_left_to_name ? NULL : now->mask))
-		{
-			TkColumnMask *column = tk_make_column_mask(now->number, then->mask);
-
-			column->name = now->name;
-			kept = lappend(kept, column);
-		}
+			keeps = then->mask;
+		else if (now->number != 0 && strcmp(then->name, now->name) == 0 &&
+				 tk_is_stricter(tk_find_kept_mask(&before, then->name), tk_find_kept_mask(&after, now->name)))
+			keeps = tk_find_kept_mask(&before, then->name);
 		else
-			shows_more |= tk_shows_more(then->mask, now->mask);
+			shows_more |= tk_is_stricter(then->mask, now->mask);
+		if (keeps != NULL)
+		{
+			kept = lappend(kept, tk_make_column_mask(now->number, keeps));
+			((TkColumnMask *) llast(kept))->name = now->name;
+		}
 	}
 	if (shows_more && former->topic != NULL && tk_publishes_table(d, relid) &&
 		strcmp(former->topic, tk_topic_of_table(d, relid, tk_load_table_entry(d, relid))) == 0)
 		tk_apply_bits(tk_load_sent_table(d, relid), TK_DIFF_MASK_LIFTED);
 	tk_keep_masks(d, relid, kept, !former->quiet);
-	tk_tighten_truncations(d, relid);
-	if (kept != NIL && tk_is_at_home(d->pipeline_id) && relid != former->sources.relid)
-		tk_review_tables(d, list_make1_oid(relid));
+	return kept != NIL ? list_make1_oid(relid) : NIL;
+}
+
+/* Does that for a list of Formers.  The kept mask of a root may hide its key, and nothing else reviews that table. */
+static void
+keep_all_hidden(const TkDefinition *d, const List *formers)
+{
+	List	   *keeping = NIL;
+	List	   *roots = NIL;
+	const ListCell *lc;
+
+	foreach(lc, formers)
+	{
+		List	   *table = keep_hidden(lfirst(lc));
+
+		keeping = list_concat(keeping, table);
+		roots = list_concat(roots, list_delete_oid(table, ((const Former *) lfirst(lc))->sources.relid));
+	}
+	tk_follow_kept_masks(d, keeping);
+	if (tk_is_at_home(d->pipeline_id))
+		tk_review_tables(d, roots);
 }
 
 void
@@ -275,7 +311,6 @@ tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, const char *from
 		const Former *former = (const Former *) lfirst(each);
 
 		replaces_key = replaces_key || replaces_key_column(d, former->sources.relid, to);
-		tk_rename_kept_hidden(d, former->sources.relid, from, to);
 		foreach(lc, former->columns)
 		{
 			if (strcmp(((TkColumnMask *) lfirst(lc))->name, to) == 0)
@@ -283,10 +318,8 @@ tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, const char *from
 		}
 	}
 	foreach(each, formers)
-	{
 		((Former *) lfirst(each))->lapse = replaces_key ? LAPSE_WHOLE_TABLE : LAPSE_NONE;
-		keep_hidden(lfirst(each));
-	}
+	keep_all_hidden(d, formers);
 }
 
 List *
@@ -362,17 +395,19 @@ void
 tk_keep_renamed_tables_hidden(const TkDefinition *d, const List *renamed)
 {
 	List	   *judged = NIL;
+	List	   *formers;
 	const ListCell *each;
 	const ListCell *lc;
 
 	foreach(lc, renamed)
 		judged = list_concat_unique_oid(judged, tk_list_judged_tables(d, ((const Renamed *) lfirst(lc))->table->relid));
-	foreach(each, begin_formers(d, judged))
+	formers = begin_formers(d, judged);
+	foreach(each, formers)
 	{
 		foreach(lc, renamed)
 			take_back_rename(lfirst(each), lfirst(lc));
-		keep_hidden(lfirst(each));
 	}
+	keep_all_hidden(d, formers);
 
 	/* The new names may hide a key, and nothing else reviews the tables of a renamed schema. */
 	if (judged != NIL && tk_is_at_home(d->pipeline_id))
@@ -415,7 +450,7 @@ tk_keep_detached_hidden(const TkDefinition *d, const TkRelinking *change, Oid pa
 		former.topic = was_sent_with_root ? NULL : find_own_topic(d, lfirst_oid(lc));
 		former.quiet = get_rel_relkind(parent) == RELKIND_PARTITIONED_TABLE ||
 			(entry != NULL && (entry->ignored_warnings & TK_WARNING_BIT(TK_WARNING_KEPT_HIDDEN)) != 0);
-		keep_hidden(&former);
+		keep_all_hidden(d, list_make1(&former));
 	}
 }
 
@@ -452,17 +487,12 @@ tk_keep_attached_hidden(const TkDefinition *d, const TkRelinking *change, Oid pa
 			former.lapse = LAPSE_WHOLE_TABLE;
 		else if (get_rel_relispartition(relid) || !was_sent_alone(d, lfirst_oid(lc)))
 			former.lapse = LAPSE_CATCH_ALL;
-		keep_hidden(&former);
+		keep_all_hidden(d, list_make1(&former));
 	}
-	foreach(lc, tk_oids_in_set(tk_tables_below(list_make1_oid(relid)), tk_tables_with_masks(d->pipeline_id)))
-	{
-		Oid			judged = tk_find_judged_table(d, lfirst_oid(lc));
 
-		if (judged != lfirst_oid(lc))
-			tk_move_kept_masks(d, lfirst_oid(lc), judged);
-		else if (tk_publishes_table(d, parent))
-			tk_renew_kept_warning(d, judged, parent);
-	}
+	/* The root keeps these masks now, so that one hint reveals a column. */
+	if (tk_find_judged_table(d, relid) != relid)
+		tk_forget_kept_masks(d, tk_name_for_memory(relid), tk_column_names(relid));
 }
 
 void
@@ -472,6 +502,6 @@ tk_keep_rerouted_hidden(const TkDefinition *d, Oid relid)
 	{
 		Former		former = begin_former(d, relid);
 
-		keep_hidden(&former);
+		keep_all_hidden(d, list_make1(&former));
 	}
 }

@@ -25,6 +25,7 @@
 #include "masks/table_rules.h"
 #include "membership/admission.h"
 #include "membership/arguments.h"
+#include "membership/held_back.h"
 #include "membership/matching.h"
 #include "membership/table_functions.h"
 #include "own_catalog/oids.h"
@@ -408,6 +409,7 @@ static bool
 report_if_held_back(const Candidate *table)
 {
 	const TkPlannedPipeline *pipeline = table->planning->pipeline;
+	const TkDefinition *d = pipeline->keeps_tables ? pipeline->existing : &pipeline->d;
 	TkWarning	warning = {.kind = TK_WARNING_NOT_SENT,.table = table->relid};
 	Privileged	saved;
 	bool		held;
@@ -416,7 +418,14 @@ report_if_held_back(const Candidate *table)
 	if (!pipeline->keeps_tables &&
 		(table->reason == REASON_MATCHED ||
 		 (table->reason == REASON_PUBLISHED && JB_ROOT_COUNT(tk_chosen_options(pipeline->choices, table->relid)) == 0)) &&
-		tk_is_excluded_with_root(&pipeline->d, table->relid, &warning))
+		(tk_has_hidden_rows(&pipeline->d, table->relid, &warning) ||
+		 tk_is_excluded_with_root(&pipeline->d, table->relid, &warning)))
+	{
+		(void) tk_report_row(pipeline->report, name_item(table->relid), TK_CHECK_OK, warning.reason, warning.hint);
+		return true;
+	}
+	if (table->reason == REASON_MATCHED && !tk_has_hidden_rows(d, table->relid, NULL) &&
+		tk_is_scratch_table(d, table->relid, &warning))
 	{
 		(void) tk_report_row(pipeline->report, name_item(table->relid), TK_CHECK_OK, warning.reason, warning.hint);
 		return true;

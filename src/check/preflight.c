@@ -314,6 +314,7 @@ check_options(Survey *s)
 	s->options = s->plan.options = tk_parse_pipeline_options(s->raw_options, psprintf("pipeline \"%s\"", d->name));
 	s->plan.given = s->raw_options;
 	*d = *tk_with_options(d, s->raw_options);
+	d->is_takeover = s->start != NULL;
 }
 
 /* A pipeline that exists has its transactional ids and its progress topic already. */

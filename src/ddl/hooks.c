@@ -60,6 +60,7 @@
 #include "ddl/start_triggers.h"
 #include "ddl/unfollowed.h"
 #include "masks/hidden_names.h"
+#include "masks/kept_masks.h"
 #include "masks/masked_copies.h"
 #include "membership/detaching.h"
 #include "membership/identities.h"

@@ -26,7 +26,6 @@
 #include "ddl/moved_masks.h"
 #include "masks/hidden_names.h"
 #include "masks/inherited.h"
-#include "masks/kept_hidden.h"
 #include "masks/masked.h"
 #include "masks/selection.h"
 #include "masks/sent_columns.h"
@@ -125,13 +124,13 @@ follow_column(const RenameStmt *stmt)
 
 /* The table "relid" loses a mask that it had from a descendant.  If it is sent, it gets the mask as its own. */
 static void
-leave_mask_behind(const TkDefinition *d, Oid relid, const char *column, Jsonb *masks, const List *departed)
+leave_mask_behind(const TkDefinition *d, Oid relid, const char *column, Jsonb *masks)
 {
 	if (get_attnum(relid, column) <= 0 || tk_has_option(collect_masks(d, list_make1_oid(relid), true), column) ||
 		OidIsValid(tk_find_masking_relative(d, relid, column)) || !tk_publishes_table(d, relid))
 		return;
 	tk_note_sent_columns(d, list_delete_oid(tk_tables_below(list_make1_oid(relid)), relid), true);
-	tk_copy_masks(d, relid, tk_pick_option(masks, column, column), tk_no_options(), departed, true);
+	tk_add_masks(d, relid, tk_pick_option(masks, column, column), tk_no_options());
 	tk_masks_change(relid);
 	ereport(NOTICE,
 			(errmsg("pipeline \"%s\" still masks column \"%s\" of table %s", d->name, column, tk_qualified_name(relid)),
@@ -143,15 +142,14 @@ leave_mask_behind(const TkDefinition *d, Oid relid, const char *column, Jsonb *m
 static void
 leave_masks_behind(const TkDefinition *d, Oid relid, Oid parent)
 {
-	List	   *departed = tk_tables_below(list_make1_oid(relid));
-	Jsonb	   *masks = collect_masks(d, departed, true);
+	Jsonb	   *masks = collect_masks(d, tk_tables_below(list_make1_oid(relid)), true);
 	ListCell   *above;
 	ListCell   *lc;
 
 	foreach(above, JB_ROOT_COUNT(masks) > 0 ? tk_tables_above(list_make1_oid(parent)) : NIL)
 	{
 		foreach(lc, tk_list_option_names(masks))
-			leave_mask_behind(d, lfirst_oid(above), lfirst(lc), masks, departed);
+			leave_mask_behind(d, lfirst_oid(above), lfirst(lc), masks);
 	}
 }
 
@@ -194,7 +192,7 @@ guard_exposed(const List *exposed)
 	if (exposed == NIL)
 		return;
 	tk_begin_section(&saved);
-	tk_guard_relatives(exposed, true);
+	tk_guard_relatives(exposed);
 	tk_end_section(&saved);
 }
 
@@ -323,9 +321,8 @@ keep_masks(const Pipelines *pipelines, const TkRelinking *change, Oid parent)
 		Jsonb	   *masks = collect_masks(d, above, true);
 
 		if (JB_ROOT_COUNT(masks) > 0)
-			tk_copy_masks(d, relid, masks,
-						  was_sent_with_root(d, relid, parent) ? collect_masks(d, above, false) : tk_no_options(),
-						  above, !was_partition);
+			tk_add_masks(d, relid, masks,
+						 was_sent_with_root(d, relid, parent) ? collect_masks(d, above, false) : tk_no_options());
 		keep_selection(d, relid, above, was_partition);
 		foreach(name, was_partition ? tk_list_ruled_names(above) : NIL)
 			tk_pass_on_names(d, relid, ((const TkRuledName *) lfirst(name))->qualified);

@@ -376,6 +376,7 @@ tk_describe_masks(TkRelation *relation, Relation root)
 		TkColumn   *column = &relation->columns[i];
 		const TkMask *now = tk_column_by_number(today, column->number)->mask;
 		const TkMask *then = tk_column_by_number(earlier, column->number)->mask;
+		TkMaskOrigin origin = tk_column_by_number(today, column->number)->origin;
 		TkMask	   *mask;
 
 		if (now == NULL && then == NULL)
@@ -383,7 +384,7 @@ tk_describe_masks(TkRelation *relation, Relation root)
 		mask = tk_copy_mask(tk_reveals(then, now) ? then : now, column->name);
 
 		/* Decoding can't tell whether a name has been revealed since. */
-		changed |= !tk_masks_alike(now, then) || tk_column_by_number(today, column->number)->origin == TK_BY_NAME;
+		changed |= !tk_masks_alike(now, then) || origin == TK_BY_NAME || origin == TK_BY_KEPT;
 
 		/*
 		 * The start has found no secret, but no hash in today's masks either: this one was taken off with its

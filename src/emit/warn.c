@@ -203,7 +203,7 @@ judge_concealed(Oid relid, const Concealed *concealed)
 		const TkColumnMask *sent = (const TkColumnMask *) lfirst(lc);
 		const TkColumnMask *column = tk_column_by_number(today, sent->number);
 
-		if (column->number != 0 && tk_shows_more(sent->mask, column->mask))
+		if (column->number != 0 && tk_is_stricter(sent->mask, column->mask))
 			tk_warn_later(TK_WARNING_ROWS_MISSING, relid,
 						  psprintf("column \"%s\" of table %s is sent now, but was hidden in earlier changes",
 								   column->name, tk_qualified_name(relid)), NULL);

@@ -9,13 +9,8 @@
 
 #include "pipelines/definitions.h"
 
-/*
- * The events.  TK_LEFT_KEY: a column of this name was in the table's key, without a mask.  TK_HIDDEN_BY_NAME: only
- * its name hides the column, and the user was told.  TK_WARNED_OF_NAME: the last warning hidden_name has named it.
- */
+/* An event: a column of this name was in the table's key, without a mask.  name_warnings.c has the other events. */
 #define TK_LEFT_KEY "left_key"
-#define TK_HIDDEN_BY_NAME "hidden_by_name"
-#define TK_WARNED_OF_NAME "warned_of_name"
 
 extern void tk_store_column_event(const TkDefinition *d, Oid relid, const char *event, const char *column);
 extern bool tk_has_column_event(const TkDefinition *d, Oid relid, const char *event, const char *column);

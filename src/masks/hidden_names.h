@@ -13,14 +13,14 @@
 
 #include "pipelines/definitions.h"
 
-/* Remembers what these tables hide, and warns of the columns that only their names hide. */
+/* Remembers what the tables of this set hide, and warns of the columns that only the memory hides. */
 extern void tk_follow_hidden_names(const TkDefinition *d, const List *relids);
 
 /* Remembers the masks of all tables, also of removed and dropped ones.  That changes no record. */
 extern void tk_remember_all_names(const TkDefinition *d);
 
-/* For a new or restored pipeline: a mask that came before the rules in an earlier one of its name does so again. */
-extern void tk_resume_kept_masks(const TkDefinition *d);
+/* Begins or ends the guessing, as the option omit_secrets says.  The columns that are sent at its begin stay so. */
+extern void tk_follow_secrets_option(const TkDefinition *d);
 
 /* The table's rows have had the name "from" until this command.  Its columns are sent as before. */
 extern void tk_pass_on_names(const TkDefinition *d, Oid relid, const char *from);
@@ -31,15 +31,8 @@ extern void tk_pass_on_names(const TkDefinition *d, Oid relid, const char *from)
  */
 extern void tk_rename_for_dropped_pipelines(const RenameStmt *stmt);
 
-/* Their names no longer hide these columns (char *) of the table.  Call it before their masks are taken off. */
+/* The memory no longer hides these columns (char *) of the table.  Call it before their masks are taken off. */
 extern void tk_reveal_names(const TkDefinition *d, Oid relid, const List *columns);
-
-/*
- * A catalog or dump of version 1 has no hidden names.  Call the first function before a command, and the second one
- * after ALTER EXTENSION.  They need no SPI.
- */
-extern void tk_remember_restored_names(const Node *stmt);
-extern void tk_remember_updated_names(void);
 
 /*
  * Before the commit: warns of the columns that a name of a concurrent transaction hides, and has their tables reviewed.

@@ -15,12 +15,13 @@
 
 #include "base/pg_compat.h"
 #include "masks/inherited.h"
-#include "masks/kept_hidden.h"
+#include "masks/kept_masks.h"
 #include "masks/masked.h"
 #include "masks/selection.h"
 #include "options/option_values.h"
 #include "publishing/filter_text.h"
 #include "publishing/touched.h"
+#include "tables/column_masks.h"
 #include "tables/table_key.h"
 #include "warnings/kept_keys.h"
 #include "warnings/proposals.h"
@@ -51,22 +52,20 @@ tk_find_vacated(const TkDefinition *d, Oid relid)
 {
 	TkVacated  *vacated = tk_read_vacated(d, relid);
 
-	if (vacated != NULL && vacated->relid == relid)
+	if (vacated == NULL)
+		return NULL;
+	if (vacated->relid == relid)
 		vacated->options = update_own_options(d, relid, vacated->options);
+	vacated->kept = tk_list_kept_columns(d, tk_name_for_memory(relid), vacated->columns);
 	return vacated;
 }
 
 void
 tk_occupy_name(const TkDefinition *d, Oid relid)
 {
-	const TkVacated *vacated = tk_find_vacated(d, relid);
-
-	if (vacated == NULL)
+	if (tk_read_vacated(d, relid) == NULL)
 		return;
 	tk_inherit_kept_keys(d, relid);
-	if (vacated->kept_hidden != NULL && vacated->relid != relid)
-		tk_inherit_kept_masks(d, relid, tk_get_option(vacated->options, "mask"), vacated->kept_hidden,
-							  vacated->columns);
 	tk_forget_vacated(d, relid);
 }
 
@@ -74,7 +73,7 @@ bool
 tk_hides_anything(const TkVacated *vacated)
 {
 	return tk_has_option(vacated->options, "mask") || tk_has_option(vacated->options, "columns") ||
-		tk_has_option(vacated->options, "where");
+		tk_has_option(vacated->options, "where") || vacated->kept != NIL;
 }
 
 /* Returns a column that the old table has hidden and the new one lacks, or NULL. */
@@ -88,8 +87,8 @@ find_lost_column(Oid relid, const TkVacated *vacated, Jsonb *masks)
 	{
 		const char *column = (const char *) lfirst(lc);
 
-		if ((tk_has_option(masks, column) || (old->except && tk_has_column(old->columns, column))) &&
-			get_attnum(relid, column) <= 0)
+		if ((tk_has_option(masks, column) || tk_has_column(vacated->kept, column) ||
+			 (old->except && tk_has_column(old->columns, column))) && get_attnum(relid, column) <= 0)
 			return column;
 	}
 	return NULL;
@@ -121,23 +120,13 @@ omit_unknown_columns(const TkDefinition *d, Oid relid, const TkVacated *vacated,
 	return masks;
 }
 
-/*
- * Uses the old table's present masks too, because it may have got more since it vacated the name.  It may also have got
- * the masks of the rules for that name, which hold for the new table anyway.
- */
+/* Uses the old table's present masks too, because it may have got more since it vacated the name. */
 static Jsonb *
 gather_masks(const TkDefinition *d, Oid relid, const TkVacated *vacated)
 {
 	Jsonb	   *masks = tk_merge_options(tk_load_mask_option(d, relid), tk_get_option(vacated->options, "mask"));
-	Jsonb	   *later = tk_load_mask_option(d, vacated->relid);
-	ListCell   *lc;
 
-	foreach(lc, tk_list_option_names(tk_load_kept_names(d, vacated->relid)))
-	{
-		if (tk_find_hiding_rule(d, relid, lfirst(lc)) != NULL)
-			later = tk_remove_option(later, lfirst(lc));
-	}
-	return tk_merge_options(masks, later);
+	return tk_merge_options(masks, tk_load_mask_option(d, vacated->relid));
 }
 
 /*

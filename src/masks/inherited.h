@@ -12,7 +12,7 @@
 /* Like tk_read_vacated(), but a table that gets its own name back has the options that it was given meanwhile. */
 extern TkVacated *tk_find_vacated(const TkDefinition *d, Oid relid);
 
-/* The table is now sent under its present name: it inherits the kept keys and masks, and the name isn't vacated. */
+/* The table is now sent under its present name: it inherits the kept keys, and the name isn't vacated. */
 extern void tk_occupy_name(const TkDefinition *d, Oid relid);
 
 /* Returns the masks with "omit" for this column. */

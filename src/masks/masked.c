@@ -152,6 +152,7 @@ tk_find_hiding_rule(const TkDefinition *d, Oid relid, const char *name)
 	sources = tk_load_mask_sources(d, relid, tk_load_table_entry(d, relid));
 	sources.masks = NIL;
 	sources.listing = NULL;
+	sources.is_fixed = true;	/* and so without the memory */
 	(void) tk_decide_masks(&sources, list_make1(&column));
 	return column.mask != NULL ? column.rule : NULL;
 }
@@ -342,13 +343,15 @@ tk_take_off_masks(const TkDefinition *d, Oid relid, const List *columns)
 	const List *present = tk_find_column_masks(d, relid, tk_load_table_entry(d, relid));
 	Jsonb	   *before = tk_load_mask_option(d, relid);
 	Jsonb	   *masks = before;
+	const char *table = tk_name_for_memory(relid);
 	const ListCell *lc;
 
 	foreach(lc, columns)
 	{
 		const char *name = (const char *) lfirst(lc);
 
-		if (!tk_has_option(before, name) && tk_column_by_name(present, name)->origin != TK_BY_NAME)
+		if (!tk_has_option(before, name) && tk_column_by_name(present, name)->origin != TK_BY_NAME &&
+			!tk_keeps_mask(d, table, name))
 			ereport(ERROR,
 					(errcode(ERRCODE_UNDEFINED_OBJECT),
 					 errmsg("the option mask of table %s in pipeline \"%s\" has no column \"%s\"",

@@ -1,21 +1,19 @@
 /*
  * masked_relatives.c
- *	  Stores kept masks so that a table's "truncate" reveals nothing of its relatives.
+ *	  Keeps masks so that a table's "truncate" reveals nothing of its relatives.
  *
- *	ALTER TABLE users RENAME TO people;		-- rules: omit for admins\.email, truncate for users\.email
+ *	ALTER TABLE admins INHERIT users;		-- users truncates email, and a rule omits admins.email
  *
- * The table "people" keeps its truncate as a mask.  A mask holds for the table's ancestors and descendants too, and
- * comes before their rules.  So the child "admins" would send the first characters of each address, unless it keeps
- * "omit" as a mask of its own.  No other kind of mask shows a part of a value.
+ * A table's mask holds for its ancestors and descendants too, and comes before their rules.  So "admins" would send the
+ * first characters of each address, unless it keeps "omit".  No other kind of mask shows a part of a value.
  *
- * Whenever DDL stores a truncate or changes its reach, the relatives' masks are therefore decided before and after.
+ * Whenever DDL changes the reach of a truncate, the relatives' masks are therefore decided before and after.
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
 #include "utils/lsyscache.h"
 
-#include "masks/kept_hidden.h"
+#include "masks/kept_masks.h"
 #include "masks/masked.h"
 #include "masks/masked_relatives.h"
 #include "masks/table_rules.h"
@@ -145,7 +143,7 @@ append_sources(List *list, TkMaskSources sources)
 
 /* Of the masks that the sources give these columns, the table keeps each that hides more than a present "truncate". */
 static void
-guard_columns(const TkMaskSources *former, List *columns, bool warns)
+guard_columns(const TkMaskSources *former, List *columns)
 {
 	TkMaskSources sources = tk_load_lasting_sources(former->d, former->relid);
 	const List *present = tk_decide_masks(&sources, tk_list_columns(former->relid));
@@ -160,46 +158,18 @@ guard_columns(const TkMaskSources *former, List *columns, bool warns)
 		if (is_truncate(now) && tk_reveals(then->mask, now))
 			revealed = lappend(revealed, then);
 	}
-	tk_keep_masks(former->d, former->relid, revealed, warns);
+	tk_keep_masks(former->d, former->relid, revealed, true);
+	if (revealed != NIL)
+		tk_follow_kept_masks(former->d, list_make1_oid(former->relid));
 }
 
 void
-tk_guard_relatives(const List *exposed, bool warns)
+tk_guard_relatives(const List *exposed)
 {
 	const ListCell *lc;
 
-	check_stack_depth();
 	foreach(lc, exposed)
-		guard_columns(lfirst(lc), tk_list_columns(((const TkMaskSources *) lfirst(lc))->relid), warns);
-}
-
-/* The recursion ends, because each step makes a table's own mask stricter. */
-void
-tk_keep_masks(const TkDefinition *d, Oid relid, const List *columns, bool warns)
-{
-	Jsonb	   *masks = tk_no_options();
-	bool		truncates = false;
-	List	   *exposed = NIL;
-	const ListCell *lc;
-
-	if (columns == NIL)
-		return;
-	foreach(lc, columns)
-	{
-		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
-
-		masks = tk_set_option(masks, column->name, tk_format_mask(column->mask));
-		truncates |= is_truncate(column->mask);
-	}
-	foreach(lc, truncates ? tk_tables_above_and_below(list_make1_oid(relid)) : NIL)
-	{
-		if (lfirst_oid(lc) != relid && needs_guard(d, lfirst_oid(lc)))
-			exposed = append_sources(exposed, tk_load_lasting_sources(d, lfirst_oid(lc)));
-	}
-	tk_add_masks(d, relid, tk_no_options(), masks);
-	tk_masks_change(relid);
-	tk_mark_kept_masks(d, relid, tk_list_option_names(masks), warns);
-	tk_guard_relatives(exposed, warns);
+		guard_columns(lfirst(lc), tk_list_columns(((const TkMaskSources *) lfirst(lc))->relid));
 }
 
 /*
@@ -226,43 +196,20 @@ tk_list_exposed_relatives(const TkDefinition *d, const TkRelinking *change)
 	return exposed;
 }
 
-/* Returns the table's masks without the kept ones, and without those of the columns in "others". */
+/* Returns the table's masks that a user has chosen for it, as opposed to those of table_rules. */
 static List *
-load_masks_except(const TkDefinition *d, Oid relid, Jsonb *others)
+load_chosen_masks(const TkDefinition *d, Oid relid)
 {
 	List	   *masks = tk_load_masks(d, list_make1_oid(relid));
-	Jsonb	   *kept = tk_merge_options(tk_load_kept_names(d, relid), others);
+	Jsonb	   *ruled = tk_find_ruled_masks(d, relid);
 	ListCell   *lc;
 
 	foreach(lc, masks)
 	{
-		if (tk_has_option(kept, tk_from_utf8(((const TkMask *) lfirst(lc))->column)))
+		if (tk_has_option(ruled, tk_from_utf8(((const TkMask *) lfirst(lc))->column)))
 			masks = foreach_delete_current(masks, lc);
 	}
 	return masks;
-}
-
-/* The masks of table_rules are the user's choice here, because they were meant for the table when it joined. */
-void
-tk_tighten_truncations(const TkDefinition *d, Oid relid)
-{
-	TkMaskSources chosen = tk_load_lasting_sources(d, relid);
-	List	   *columns;
-	ListCell   *lc;
-
-	if (chosen.rules == NIL || !has_truncate(chosen.masks) || !needs_guard(d, relid))
-		return;
-	chosen.masks = NIL;
-	chosen.own_masks = 0;
-	foreach(lc, tk_oids_in_set(tk_tables_above_and_below(list_make1_oid(relid)), tk_tables_with_masks(d->pipeline_id)))
-		chosen.masks = list_concat_copy(chosen.masks, load_masks_except(d, lfirst_oid(lc), tk_no_options()));
-	columns = tk_decide_masks(&chosen, tk_list_columns(relid));
-	foreach(lc, columns)
-	{
-		if (((const TkColumnMask *) lfirst(lc))->origin != TK_BY_RULE)
-			columns = foreach_delete_current(columns, lc);
-	}
-	guard_columns(&chosen, columns, true);
 }
 
 /* Returns the columns to which the former rules would give another mask. */
@@ -301,8 +248,7 @@ tk_prefer_stricter_rules(const TkDefinition *d, const List *relids, const List *
 		relatives = list_delete_oid(tk_tables_above_and_below(list_make1_oid(chosen.relid)), chosen.relid);
 		chosen.masks = list_truncate(list_copy(chosen.masks), chosen.own_masks);
 		foreach(lc, tk_oids_in_set(relatives, tk_tables_with_masks(d->pipeline_id)))
-			chosen.masks = list_concat_copy(chosen.masks,
-											load_masks_except(d, lfirst_oid(lc), tk_find_ruled_masks(d, lfirst_oid(lc))));
-		guard_columns(&chosen, list_newly_ruled_columns(chosen, former_rules), true);
+			chosen.masks = list_concat_copy(chosen.masks, load_chosen_masks(d, lfirst_oid(lc)));
+		guard_columns(&chosen, list_newly_ruled_columns(chosen, former_rules));
 	}
 }

@@ -1,6 +1,6 @@
 /*
  * masked_relatives.h
- *	  Stores kept masks so that a table's "truncate" reveals nothing of its relatives.
+ *	  Keeps masks so that a table's "truncate" reveals nothing of its relatives.
  *
  * The functions that can store a mask need SPI, in a privileged section.
  */
@@ -34,20 +34,17 @@ extern TkMaskSources tk_load_former_sources(const TkDefinition *d, Oid relid, co
 /* Were the rows of a former child of this parent sent as those of an ancestor?  Returns that ancestor, or Invalid. */
 extern Oid	tk_find_former_root(const TkDefinition *d, Oid child, Oid parent);
 
-/* Gives the table the masks of these columns (TkColumnMask) as kept ones.  warns: the warning shall name them. */
-extern void tk_keep_masks(const TkDefinition *d, Oid relid, const List *columns, bool warns);
-
 /*
  * Call the first function before any mask follows the command, and the second one with its result afterwards.  Then no
  * "truncate" shows more of the table's former or present relatives than they showed before.
  */
 extern List *tk_list_exposed_relatives(const TkDefinition *d, const TkRelinking *change);
-extern void tk_guard_relatives(const List *exposed, bool warns);
+extern void tk_guard_relatives(const List *exposed);
 
-/* The table has got other names or relatives.  A rule that hides more of it than a kept "truncate" wins. */
-extern void tk_tighten_truncations(const TkDefinition *d, Oid relid);
-
-/* A new rule that hides more of these tables than a relative's kept mask wins.  A new table has no former rules. */
+/*
+ * A new rule that hides more of these tables than a relative's mask from table_rules wins.  A new table has no former
+ * rules.
+ */
 extern void tk_prefer_stricter_rules(const TkDefinition *d, const List *relids, const List *former_rules);
 
 #endif							/* TK_MASKED_RELATIVES_H */

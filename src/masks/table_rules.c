@@ -46,7 +46,7 @@ tighten_masks(const TkDefinition *d, Oid relid, Jsonb *masks)
 		const char *column = tk_from_utf8(((const TkMask *) lfirst(lc))->column);
 		const TkColumnRule *rule = tk_find_hiding_rule(d, relid, column);
 
-		if (rule != NULL && tk_shows_more(rule->mask, lfirst(lc)))
+		if (rule != NULL && tk_is_stricter(rule->mask, lfirst(lc)))
 			masks = tk_set_option(masks, column, tk_format_mask(rule->mask));
 	}
 	return masks;

@@ -23,6 +23,7 @@
 #include "masks/inherited.h"
 #include "masks/selection.h"
 #include "masks/table_rules.h"
+#include "membership/held_back.h"
 #include "membership/identity_choice.h"
 #include "membership/withheld.h"
 #include "options/option_values.h"
@@ -252,7 +253,8 @@ find_waiting_entry(const TkDefinition *d, Oid relid)
 		vacated = tk_find_vacated(d, relid);
 	if (vacated != NULL && tk_shuts_out_successor(d, relid, vacated))
 		vacated = NULL;
-	if (vacated == NULL && !tk_is_wanted_by_patterns(d, relid))
+	if ((vacated == NULL && (!tk_is_wanted_by_patterns(d, relid) || tk_has_hidden_rows(d, relid, NULL))) ||
+		tk_is_scratch_table(d, relid, NULL))
 		return NULL;
 	own = vacated != NULL ? vacated->options : tk_pick_option(tk_find_selection(d, relid), "columns", "columns");
 

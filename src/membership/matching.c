@@ -18,8 +18,10 @@
 #include "masks/inherited.h"
 #include "masks/masked.h"
 #include "masks/selection.h"
+#include "masks/sent_columns.h"
 #include "masks/table_rules.h"
 #include "membership/admission.h"
+#include "membership/held_back.h"
 #include "membership/identities.h"
 #include "membership/matching.h"
 #include "membership/table_functions.h"
@@ -40,6 +42,7 @@
 #include "review/review_children.h"
 #include "tables/children.h"
 #include "tables/leaves.h"
+#include "tables/table_topic.h"
 #include "topics/topic_history.h"
 #include "warnings/proposals.h"
 #include "warnings/warnings.h"
@@ -53,6 +56,8 @@ tk_is_held_back(const TkDefinition *d, Oid relid, TkWarning *warning)
 	const char *doubt = succeeds ? "the table that had its name hid columns or rows" :
 	tk_find_reason_to_hold_back(d, relid);
 
+	if (tk_has_hidden_rows(d, relid, warning))
+		return true;
 	if (doubt == NULL)
 		return false;
 	warning->reason = psprintf("table %s " TK_BY_PATTERN ", but is not sent: %s", tk_qualified_name(relid), doubt);
@@ -105,15 +110,20 @@ tk_is_excluded_with_root(const TkDefinition *d, Oid relid, TkWarning *warning)
 	return true;
 }
 
-/*
- * We don't alter a user's publication, so a mark hides the table from tk_judge_table().  The table gets it even if it
- * isn't published or selected yet, because a RENAME or ALTER PUBLICATION may change that.
- */
+/* We don't alter a user's publication, so a mark hides the table from tk_judge_table(). */
+static void
+mark_as_waiting(const TkDefinition *d, Oid relid)
+{
+	const TkTableEntry *entry = tk_load_table_entry(d, relid);
+
+	tk_protect(d, relid, tk_merge_options(entry != NULL ? entry->options : tk_no_options(), tk_make_unknown_selection()));
+}
+
+/* The table gets the mark even if it isn't published or selected yet, because a RENAME or ALTER PUBLICATION may come. */
 static void
 hide_from_publication(const TkDefinition *d, Oid relid)
 {
 	TkWarning	warning = {0};
-	const TkTableEntry *entry;
 
 	if (tk_waits_for_rule(d, relid) || !tk_is_excluded_with_root(d, relid, &warning))
 		return;
@@ -122,8 +132,32 @@ hide_from_publication(const TkDefinition *d, Oid relid)
 				(errmsg("pipeline \"%s\" does not send the detached partition %s", d->name, tk_qualified_name(relid)),
 				 errdetail("Its former root matches the option exclude."),
 				 errhint("%s", warning.hint)));
-	entry = tk_load_table_entry(d, relid);
-	tk_protect(d, relid, tk_merge_options(entry != NULL ? entry->options : tk_no_options(), tk_make_unknown_selection()));
+	mark_as_waiting(d, relid);
+}
+
+static bool
+has_written_topic(const TkDefinition *d, Oid relid)
+{
+	return tk_find_written_topic(d, tk_topic_of_table(d, relid, tk_load_table_entry(d, relid))) != NULL;
+}
+
+/* An empty table that has joined by itself has sent nothing, and its further columns may show that it is derived. */
+bool
+tk_hold_back_new_table(const TkDefinition *d, Oid relid, bool is_new)
+{
+	bool		is_sent = OidIsValid(tk_find_sending(d, relid).root);
+
+	if (d->publication != NULL ? !is_new :
+		is_sent && (!tk_has_joined_by_itself(d, relid) || has_written_topic(d, relid) || tk_may_have_rows_below(relid)))
+		return false;
+	tk_follow_derived(d, relid);
+	if (!tk_has_hidden_rows(d, relid, NULL) && !tk_is_scratch_table(d, relid, NULL))
+		return false;
+	if (d->publication != NULL && !tk_waits_for_rule(d, relid))
+		mark_as_waiting(d, relid);
+	else if (d->publication == NULL && is_sent)
+		tk_leave(d, relid);
+	return true;
 }
 
 /* If the publication lacks the parent, it may have sent the partition under its own name, and goes on to do so. */
@@ -143,10 +177,21 @@ hide_earlier_detached(const TkDefinition *before, const TkDefinition *d)
 
 	if (d->publication == NULL || d->patterns.exclude == NULL)
 		return;
-	foreach(lc, tk_filter_tables(d, tk_list_all_tables(), tk_has_left_excluded))
+	foreach(lc, tk_list_all_tables())
 	{
-		if (before != NULL ? !tk_publishes_table(before, lfirst_oid(lc)) : tk_load_table_entry(d, lfirst_oid(lc)) == NULL)
-			hide_from_publication(d, lfirst_oid(lc));
+		Oid			relid = lfirst_oid(lc);
+		bool		is_derived = tk_has_hidden_rows(d, relid, NULL);
+
+		if ((!is_derived && !tk_has_left_excluded(d, relid)) ||
+			(before != NULL ? tk_publishes_table(before, relid) : tk_load_table_entry(d, relid) != NULL))
+			continue;
+		if (is_derived)
+		{
+			mark_as_waiting(d, relid);
+			tk_apply_table_rule(d, relid);
+		}
+		else
+			hide_from_publication(d, relid);
 	}
 }
 
@@ -169,6 +214,8 @@ join_by_pattern(const TkDefinition *d, TkJoin *join)
 		tk_warn_not_sent(d, warning);
 		return false;
 	}
+	if (join->one_of_many ? tk_tell_of_scratch_table(d, join->relid) : tk_is_scratch_table(d, join->relid, NULL))
+		return false;
 	join->options = tk_gather_own_options(d, join->relid, &nothing);
 	refusal = tk_try_join(d, join);
 	if (refusal != NULL)
@@ -213,6 +260,7 @@ tk_apply_table_rule(const TkDefinition *d, Oid relid)
 {
 	const TkTableEntry *entry = tk_load_table_entry(d, relid);
 	TkJoin		join = {.relid = relid,.options = entry != NULL ? entry->options : tk_no_options()};
+	TkWarning	warning = {.kind = TK_WARNING_NOT_SENT,.table = relid};
 	bool		waits = tk_waits_for_rule(d, relid);
 	const ErrorData *refusal;
 
@@ -221,7 +269,13 @@ tk_apply_table_rule(const TkDefinition *d, Oid relid)
 		tk_withdraw_warnings(d, relid, TK_WARNING_BIT(TK_WARNING_NOT_SENT), NIL);
 		return;
 	}
-	if (waits && tk_is_excluded_with_root(d, relid, NULL))
+	if (waits && tk_has_hidden_rows(d, relid, &warning))
+	{
+		if (tk_find_sending(d, relid).fate == TK_TABLE_UNSELECTED)
+			tk_warn_not_sent(d, warning);
+		return;
+	}
+	if (waits && (tk_is_excluded_with_root(d, relid, NULL) || tk_is_scratch_table(d, relid, NULL)))
 		return;
 	if (!waits && (tk_find_table_rule(d, relid) == NULL || !tk_publishes_table(d, relid) ||
 				   (d->publication == NULL && !tk_has_joined_by_itself(d, relid))))
@@ -252,7 +306,10 @@ tk_apply_first_rules(const TkDefinition *d, bool is_restored)
 	}
 }
 
-/* A table that was attached as a partition stops matching, unless the option partitions is "leaf". */
+/*
+ * A table that was attached as a partition stops matching, unless the option partitions is "leaf".  So does one that
+ * was renamed into a scratch table.
+ */
 bool
 tk_has_stopped_matching(const TkDefinition *d, const TkTouched *table)
 {
@@ -261,7 +318,8 @@ tk_has_stopped_matching(const TkDefinition *d, const TkTouched *table)
 	return tk_table_matches(d->patterns.exclude, relid) ||
 		(d->patterns.include != NULL && tk_selects_name(&d->patterns, table->schema, table->name) &&
 		 (d->routing.leaves || !table->partition) &&
-		 (!tk_selects_table(&d->patterns, relid) || (!d->routing.leaves && get_rel_relispartition(relid))));
+		 (!tk_selects_table(&d->patterns, relid) || (!d->routing.leaves && get_rel_relispartition(relid)) ||
+		  (!tk_has_kept_name(table) && tk_is_scratch_table(d, relid, NULL))));
 }
 
 /* By its new name a child may begin or cease to be sent as its parent, and so may its own children. */
@@ -372,7 +430,8 @@ tk_hold_back_restored(const TkDefinition *d)
 		 * OID wraparound.
 		 */
 		if ((int32) (relid - publication) < 0 && tk_find_vacated(d, relid) == NULL &&
-			tk_find_reason_to_hold_back(d, relid) == NULL && (has_masks || tk_may_join(d, relid)))
+			tk_find_reason_to_hold_back(d, relid) == NULL && !tk_has_hidden_rows(d, relid, NULL) &&
+			!tk_is_scratch_table(d, relid, NULL) && (has_masks || tk_may_join(d, relid)))
 			tk_store_unknown_selection(d, relid);
 	}
 }
@@ -435,6 +494,9 @@ fill_own_publications(const TkDefinition *before, const TkDefinition *d)
 	{
 		TkJoin		join = {.relid = lfirst_oid(lc),.copy = before != NULL,.one_of_many = true};
 
+		/* A relay's successor meets the tables that have come while no relay has followed the source. */
+		if (tk_is_adopting())
+			tk_follow_derived(d, join.relid);
 		if (!join_by_pattern(d, &join) || before == NULL)
 			continue;
 		tk_warn_of_used_topic(d, join.relid);

@@ -33,9 +33,8 @@
 #include "utils/rel.h"
 #include "utils/varlena.h"
 
-#include "masks/hidden_names.h"
 #include "masks/inherited.h"
-#include "masks/kept_hidden.h"
+#include "masks/kept_masks.h"
 #include "masks/masked.h"
 #include "membership/restored.h"
 #include "options/option_values.h"
@@ -113,7 +112,6 @@ tk_store_restored_options(void)
 		table.options = DatumGetJsonbP(tk_get_value(row, "options"));
 		if (!tk_is_null(row, "dropped_at"))
 			table.options = tk_merge_options(table.options, tk_make_unknown_selection());
-		table.kept_hidden = tk_is_null(row, "kept_hidden") ? NULL : DatumGetJsonbP(tk_get_value(row, "kept_hidden"));
 		tk_store_vacated(DatumGetInt32(tk_get_value(row, "pipeline_id")), name->schemaname, name->relname, &table);
 	}
 	tk_end_privileged(&saved);
@@ -246,8 +244,6 @@ return_masks(const TkDefinition *d)
 		if (!tk_has_option(options, "mask"))
 			continue;
 		tk_add_masks(d, relid, tk_get_option(options, "mask"), tk_no_options());
-		if (!tk_is_null(row, "kept_hidden"))
-			tk_mark_kept_masks(d, relid, tk_list_option_names(DatumGetJsonbP(tk_get_value(row, "kept_hidden"))), false);
 		(void) tk_update_row(row, TK_CELLS(TK_CELL("options", JsonbPGetDatum(tk_remove_option(options, "mask")))));
 	}
 }

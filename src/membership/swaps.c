@@ -13,6 +13,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "commands/extension.h"
@@ -27,11 +28,13 @@
 #include "changes/ruled_names.h"
 #include "masks/column_events.h"
 #include "masks/inherited.h"
-#include "masks/kept_hidden.h"
+#include "masks/kept_masks.h"
 #include "masks/late_masks.h"
+#include "masks/name_warnings.h"
 #include "masks/selection.h"
 #include "masks/table_rules.h"
 #include "membership/admission.h"
+#include "membership/held_back.h"
 #include "membership/identities.h"
 #include "membership/matching.h"
 #include "membership/predecessors.h"
@@ -295,39 +298,32 @@ vacate(const TkDefinition *d, const TkTouched *table, bool sent, bool is_unused)
 	vacated.columns = table->dropped ? table->columns : tk_column_names(table->relid);
 	vacated.types = table->dropped ? table->types : tk_column_types(table->relid, vacated.columns);
 	vacated.had_rows = sent && has_sent_keys(d, table);
-	vacated.kept_hidden = tk_load_kept_names(d, table->relid);
+	vacated.kept_hidden = tk_describe_kept_warning(d, table->relid);
 	if (!is_unused || (entry != NULL && (tk_has_option(entry->options, "where") || entry->settings.topic != NULL)))
 		tk_vacate_name(d, table->schema, table->name, &vacated);
 	return vacated.had_rows;
 }
 
 /*
- * A renamed table leaves its old topic, which consumers may still read, so the table gets a warning.  The exception is
- * a swap, in which orders_new becomes orders.  The table then loses its warnings about the topic of orders_new, because
- * stale keys in that topic must not keep the repair of orders from deleting.  That topic is emptied instead.
+ * A renamed table leaves its old topic, which consumers may still read, so the table gets a warning.  If it takes over
+ * another topic, it loses its warnings of stale keys, which must not keep the repair of that topic from deleting.
  */
 static void
 leave_topic(const TkDefinition *d, const TkTouched *table, bool had_rows)
 {
-	TkTopicName left = *tk_names_of_former_table(d, table->schema, table->name, NULL);
-	const char *old_topic = left.topic;
+	const char *old_topic = pstrdup(tk_names_of_former_table(d, table->schema, table->name, NULL)->topic);
+	bool		takes_over = will_take_over(d, table->relid);
 
-	if (!will_take_over(d, table->relid) || tk_find_vacated(d, table->relid)->relid == table->relid)
-		tk_warn_of_left_topic(d, table->relid, table->schema, table->name,
-							  had_rows && !will_take_over(d, table->relid));
-	else if (strcmp(old_topic, tk_names_of_table(d, table->relid, NULL)->topic) != 0)
+	if (takes_over && tk_find_vacated(d, table->relid)->relid != table->relid &&
+		strcmp(old_topic, tk_names_of_table(d, table->relid, NULL)->topic) != 0)
 	{
-		const char *given = tk_parse_table_options(tk_find_vacated(d, table->relid)->options, d->name)->topic;
-
 		tk_withdraw_warnings(d, table->relid, tk_kinds_with_remedy(TK_REMEDY_DELETE_STALE), NIL);
-		if (had_rows || tk_find_written_topic(d, old_topic) != NULL)
-			tk_leave_scratch_topic(d, table->relid, &left,
-								   given != NULL ? given : tk_names_of_table(d, table->relid, NULL)->topic);
 
 		/* tk_list_left_topics() needs this row, which the worker stores only for automatic deletes. */
 		if (tk_options_of(d)->auto_repair != TK_AUTO_REPAIR_ALL && d->routing.naming.rules == NIL && had_rows)
 			tk_store_written_tag(d, old_topic, TK_WHOLE_TOPIC, table->relid);
 	}
+	tk_warn_of_left_topic(d, table->relid, table->schema, table->name, had_rows && !takes_over);
 }
 
 /* A job for retention may move a detached partition to a schema of archives.  Its warning then stays dismissed. */
@@ -346,6 +342,10 @@ follow_departure(const TkDefinition *d, const TkTouched *table)
 	bool		is_unused = had_topic && tk_is_archive(d, table->relid) && had_unwritten_topic(d, table);
 	bool		had_rows = renamed && vacate(d, table, had_topic, is_unused);
 
+	if (renamed)
+		tk_follow_excluded(d, table);
+	if (renamed && !table->dropped && !had_topic && d->publication != NULL && !will_take_over(d, table->relid))
+		(void) tk_hold_back_new_table(d, table->relid, true);
 	if (table->dropped)
 		(void) tk_take_column_events(d, table->relid, NULL);
 	else if (renamed && !is_moved_archive(d, table))
@@ -516,10 +516,13 @@ take_over(const TkDefinition *d, Oid relid, const TkVacated *stored, bool create
 	const ErrorData *refusal = NULL;
 	bool		had_topic;
 
+	if (vacated->kept_hidden != NULL && vacated->relid != relid)
+		tk_inherit_kept_warning(d, relid, vacated->kept_hidden);
 	if (d->publication != NULL ? hides_columns(hiding) : is_sent(d, relid) && tk_has_option(hiding, "mask"))
 		tk_protect(d, relid, hiding);
 	join.predecessor = vacated->relid != relid ? vacated->relid : InvalidOid;
-	join.predecessor_stays = d->publication != NULL || tk_is_wanted_by_patterns(d, join.predecessor);
+	join.predecessor_stays = d->publication != NULL ||
+		(tk_is_wanted_by_patterns(d, join.predecessor) && !tk_is_scratch_table(d, join.predecessor, NULL));
 	had_topic = OidIsValid(join.predecessor) && has_option_topic(d, join.predecessor);
 	if (!optionless)
 		refusal = tk_try_join(d, &join);
@@ -611,6 +614,17 @@ follow_arrival(const TkDefinition *d, const TkTouched *table, bool arrived)
 	const TkVacated *vacated;
 	bool		joined;
 
+	/* A scratch table takes over no topic, not even that which an earlier one of its name has had. */
+	if (tk_hold_back_new_table(d, relid, table->created) && (!will_take_over(d, relid) || tk_is_scratch_table(d, relid, NULL)))
+	{
+		if (arrived && !tk_has_hidden_rows(d, relid, NULL))
+			(void) tk_tell_of_scratch_table(d, relid);
+		else if (d->publication != NULL)
+			tk_apply_table_rule(d, relid);
+		else
+			(void) tk_join_if_wanted(d, relid);
+		return;
+	}
 	if (tk_waits_for_rule(d, relid) && !(arrived && will_take_over(d, relid)))
 	{
 		tk_apply_table_rule(d, relid);
@@ -678,7 +692,8 @@ tk_follow_waiting_tables(const TkDefinition *d)
 		Oid			relid = lfirst_oid(lc);
 		const TkVacated *vacated = tk_find_vacated(d, relid);
 
-		if (vacated != NULL && !is_sent(d, relid) && !tk_shuts_out_successor(d, relid, vacated))
+		if (vacated != NULL && !is_sent(d, relid) && !tk_shuts_out_successor(d, relid, vacated) &&
+			!tk_is_scratch_table(d, relid, NULL))
 			take_over(d, relid, vacated, false);
 	}
 }
@@ -753,6 +768,23 @@ hold_up_renamed(const TkDefinition *d, const List *touched)
 	tk_hold_up_together(d, waits ? list_concat(joining, leaving) : joining);
 }
 
+/* A name that no successor is expected to take needs no kept masks.  Otherwise each detached partition would leave some. */
+static void
+forget_masks_of_free_names(const TkDefinition *d, const List *touched)
+{
+	const ListCell *lc;
+
+	foreach(lc, touched)
+	{
+		const TkTouched *table = (const TkTouched *) lfirst(lc);
+
+		if (!table->created && !tk_has_kept_name(table) && tk_read_vacated_name(d, table->schema, table->name) == NULL &&
+			!OidIsValid(get_relname_relid(table->name, get_namespace_oid(table->schema, true))))
+			tk_forget_kept_masks(d, psprintf("%s.%s", table->schema, table->name),
+								 table->dropped ? table->columns : tk_column_names(table->relid));
+	}
+}
+
 static void
 follow_pipeline(const TkDefinition *d, const List *touched)
 {
@@ -793,6 +825,8 @@ follow_pipeline(const TkDefinition *d, const List *touched)
 		}
 	}
 	tk_keep_renamed_tables_hidden(d, renamed);
+	if (tk_has_kept_masks(d))
+		forget_masks_of_free_names(d, touched);
 	if (dropped && d->publication != NULL)
 		tk_forget_old_names(d);
 }

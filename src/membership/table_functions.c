@@ -53,7 +53,7 @@
 #include "masks/column_lists.h"
 #include "masks/hidden_names.h"
 #include "masks/inherited.h"
-#include "masks/kept_hidden.h"
+#include "masks/kept_masks.h"
 #include "masks/masked.h"
 #include "masks/selection.h"
 #include "masks/sent_columns.h"
@@ -1067,7 +1067,6 @@ end_call(const TkDefinition *d, Oid relid, const Privileged *saved)
 	tk_check_snapshot_suffices(d, relid);
 	if (!tk_is_developing())
 		tk_warn_of_shared_topics(d, list_make1_oid(relid));
-	tk_tend_kept_masks(d, relid);
 	tk_compare_sent_columns();
 	tk_review_tables(d, list_make1_oid(relid));
 	(void) tk_update_definition(d->pipeline_id, "enabled = enabled", false);
@@ -1133,12 +1132,10 @@ lock_against_ddl(const char *pipeline, Oid relid, bool masks)
 static void
 keep_former_masks(const TkDefinition *d, Oid relid, Jsonb *former, Jsonb *given, bool warns)
 {
-	Jsonb	   *kept;
-	List	   *names = NIL;
+	Jsonb	   *kept = tk_no_options();
 	ListCell   *lc;
 
 	tk_add_masks(d, relid, tk_no_options(), tk_merge_options(former, given));
-	kept = tk_load_kept_names(d, relid);
 	foreach(lc, tk_parse_table_options(tk_make_mask_option(former), d->name)->masks)
 	{
 		const TkMask *mask = (const TkMask *) lfirst(lc);
@@ -1147,12 +1144,19 @@ keep_former_masks(const TkDefinition *d, Oid relid, Jsonb *former, Jsonb *given,
 			continue;
 		if (mask->kind == TK_MASK_HASH)
 			tk_check_secret(d, psprintf("column \"%s\" of table %s", mask->column, tk_qualified_name(relid)));
-		if (warns && get_attnum(relid, mask->column) > 0 && !tk_has_option(kept, mask->column))
-			names = lappend(names, pstrdup(mask->column));
+		if (warns && get_attnum(relid, mask->column) > 0)
+			kept = tk_set_option(kept, mask->column, tk_format_mask(mask));
 	}
-	if (names != NIL)
-		tk_mark_kept_masks(d, relid, names, true);
+	tk_keep_given_masks(d, relid, kept, true);
 	check_options(d, relid, load_options(d, relid, false), true, false);
+}
+
+/* Returns the columns (char *) that the table's option mask or its kept masks hide. */
+static List *
+list_masked_columns(const TkDefinition *d, Oid relid)
+{
+	return list_concat(tk_list_option_names(tk_load_mask_option(d, relid)),
+					   tk_list_kept_columns(d, tk_name_for_memory(relid), tk_column_names(relid)));
 }
 
 void
@@ -1188,7 +1192,7 @@ tk_add_given_table(TkDefinition *d, Oid relid, Jsonb *given)
 	tk_note_chosen_masks(d, relid, options);
 	former_masks = tk_load_mask_option(d, relid);
 	if (unmasked)
-		tk_reveal_names(d, relid, tk_list_option_names(former_masks));
+		tk_reveal_names(d, relid, list_masked_columns(d, relid));
 	tk_include_table(d, relid, tk_add_ruled_options(d, relid, given), saved.user);
 	if (!unmasked && JB_ROOT_COUNT(former_masks) > 0)
 		keep_former_masks(d, relid, former_masks, tk_get_option(options, "mask"), !detached);
@@ -1371,7 +1375,7 @@ list_released_columns(const TkDefinition *d, Oid relid, Jsonb *change)
 	ListCell   *lc;
 
 	if (tk_has_option(change, "mask") && tk_find_option(change, "mask") == NULL)
-		names = tk_list_option_names(tk_load_mask_option(d, relid));
+		names = list_masked_columns(d, relid);
 	foreach(lc, tk_has_option(change, "columns") ? tk_column_names(relid) : NIL)
 	{
 		const TkTableEntry *entry = tk_load_table_entry(d, relid);
@@ -1416,7 +1420,7 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, const List *unmasked)
 	tk_begin_privileged(&saved);
 	tk_find_restored_publication(d);
 	tk_note_sent_columns(d, tk_tables_above_and_below(list_make1_oid(relid)), false);
-	released = list_concat(list_released_columns(d, relid, change), unmasked);
+	released = unmasked != NIL ? list_copy(unmasked) : list_released_columns(d, relid, change);
 	if (unmasked == NIL && tk_find_option(change, "mask") != NULL)
 	{
 		tk_note_chosen_masks(d, relid, change);
@@ -1437,7 +1441,9 @@ set_table(TkDefinition *d, Oid relid, Jsonb *change, const List *unmasked)
 	before = load_options(d, relid, false);
 	if (before == NULL && owned)
 		tk_reveal_names(d, relid, released);
-	if (before == NULL && owned && change_kept_options(d, relid, change))
+	if (before == NULL && owned &&
+		(change_kept_options(d, relid, change) || (released != NIL && JB_ROOT_COUNT(change) == 1 &&
+												   JB_ROOT_COUNT(tk_load_mask_option(d, relid)) == 0)))
 	{
 		compare_relatives(d, relatives);
 		end_call(d, relid, &saved);
@@ -1489,19 +1495,6 @@ void
 tk_set_given_options(TkDefinition *d, Oid relid, Jsonb *change)
 {
 	set_table(d, relid, change, NIL);
-}
-
-static List *
-read_columns(ArrayType *array)
-{
-	List	   *columns = NIL;
-	Datum	   *names;
-	int			n;
-
-	deconstruct_array(array, TEXTOID, -1, false, TYPALIGN_INT, &names, NULL, &n);
-	for (int i = 0; i < n; i++)
-		columns = lappend(columns, TextDatumGetCString(names[i]));
-	return columns;
 }
 
 /* The review remembers a name again if a mask or rule still hides it.  Ends the call too. */
@@ -1562,7 +1555,7 @@ tk_unmask(PG_FUNCTION_ARGS)
 {
 	TkDefinition *d = tk_begin_table_call(fcinfo, "unmask()");
 	Oid			relid = PG_GETARG_OID(1);
-	List	   *columns = read_columns(PG_GETARG_ARRAYTYPE_P(2));
+	List	   *columns = tk_read_text_array(PG_GETARG_DATUM(2));
 
 	if (PG_ARGISNULL(1))
 	{

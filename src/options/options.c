@@ -155,6 +155,7 @@ static const OptionSpec pipeline_specs[] = {
 	{"expect", OPTION_PATTERNS, PIPELINE(expect), PATTERNS},
 	{"messages", OPTION_PATTERNS, PIPELINE(messages), EXPECTED("a list of regular expressions for prefixes")},
 	{"column_rules", OPTION_COLUMN_RULES, PIPELINE(column_rules),.members = rule_specs},
+	{"omit_secrets", OPTION_BOOL, PIPELINE(omit_secrets), false},
 	{"table_rules", OPTION_TABLE_RULES, PIPELINE(table_rules),.members = table_rule_specs},
 	{"hosts", OPTION_LIST, PIPELINE(hosts), EXPECTED("a list of the names of hosts")},
 	{"toast", OPTION_WORD, PIPELINE(toast), TK_TOAST_FETCH,

@@ -158,6 +158,7 @@ typedef struct TkPipelineOptions
 	List	   *expect;			/* … for those that give a warning if they are not sent */
 	List	   *messages;		/* of char *: patterns for the prefixes of logical messages; NIL: none is sent */
 	List	   *column_rules;	/* of TkColumnRule */
+	bool		omit_secrets;	/* later columns that look like secrets are omitted */
 	List	   *table_rules;	/* of TkTableRule */
 	List	   *hosts;			/* of char *: the servers on which it may run; NIL: all */
 	TkToastMode toast;

@@ -19,6 +19,7 @@
 #include "catalog/pg_index.h"
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
@@ -254,6 +255,21 @@ tk_get_text(const TkRow *row, const char *column)
 		return NULL;
 	getTypeOutputInfo(TupleDescAttr(row->columns, place)->atttypid, &output, &varlena);
 	return OidOutputFunctionCall(output, row->values[place]);
+}
+
+List *
+tk_read_text_array(Datum array)
+{
+	List	   *texts = NIL;
+	Datum	   *elements;
+	int			n;
+
+	if (array == (Datum) 0)
+		return NIL;
+	deconstruct_array(DatumGetArrayTypeP(array), TEXTOID, -1, false, TYPALIGN_INT, &elements, NULL, &n);
+	for (int i = 0; i < n; i++)
+		texts = lappend(texts, TextDatumGetCString(elements[i]));
+	return texts;
 }
 
 bool

@@ -58,6 +58,9 @@ extern bool tk_is_null(const TkRow *row, const char *column);
 extern Datum tk_get_value(const TkRow *row, const char *column);
 extern char *tk_get_text(const TkRow *row, const char *column);
 
+/* Returns the elements (char *) of a value of the type text[] that has no nulls.  NIL for 0. */
+extern List *tk_read_text_array(Datum array);
+
 /* Is the value stored apart from its row, where decoding can't read it? */
 extern bool tk_is_toasted(const TkRow *row, const char *column);
 

@@ -34,6 +34,7 @@ typedef struct TkDefinition
 	TkPipelineOptions **parsed; /* the cache of tk_options_of(), shared by copies of the definition */
 	bool		enabled;
 	bool		dropping;
+	bool		is_takeover;	/* only while it is created or checked: it has the option start_slot */
 	Jsonb	   *old_defaults;	/* the options that an upgrade has written in, and no user has chosen; or NULL */
 	int64		generation;
 	int64		resumes;

@@ -1,6 +1,6 @@
 /*
  * detached.c
- *	  The table kafka.detached_partition, which has the former roots of detached partitions.
+ *	  The table kafka.detached_partition, which says whose rows a table has.
  *
  *	ALTER TABLE logins DETACH PARTITION logins_2025;
  *	CALL kafka.create_pipeline('shop', 'events', options => '{"include": ".*", "exclude": "public[.]logins"}');
@@ -8,8 +8,10 @@
  * The rows of logins_2025 are meant to stay out, but PostgreSQL keeps no trace of a DETACH.  The pipeline that excludes
  * the root may come years later, so the rows belong to no pipeline, and are written even if the database has none.
  *
- * A row goes by the table's name, so that a dump can leave the table out.  The root has the name that it had at the
- * DETACH.  The application's DDL writes here, so the table has no key on which that DDL could wait.
+ * A table that was renamed or derived from an excluded or filtered one has rows here too (membership/held_back.c).
+ *
+ * A row goes by the table's name, so that a dump can leave the table out.  The root or source has the name that it had
+ * then.  The application's DDL writes here, so the table has no key on which that DDL could wait.
  */
 #include "postgres.h"
 
@@ -45,8 +47,37 @@ list_former_roots(Oid relid)
 	ListCell   *lc;
 
 	foreach(lc, name != NULL && schema != NULL ? tk_find_rows(DETACHED, TK_CELLS(NAMED(schema, name))) : NIL)
-		roots = lappend(roots, tk_get_text(lfirst(lc), "root"));
+	{
+		if (tk_is_null(lfirst(lc), "is_derived"))
+			roots = lappend(roots, tk_get_text(lfirst(lc), "root"));
+	}
 	return roots;
+}
+
+List *
+tk_list_row_sources(const char *schema, const char *name)
+{
+	List	   *sources = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tk_find_rows(DETACHED, TK_CELLS(NAMED(schema, name), TK_CELL("is_derived", BoolGetDatum(true)))))
+	{
+		TkRowSource source = {tk_get_text(lfirst(lc), "root"), tk_get_text(lfirst(lc), "filtered_by")};
+
+		sources = lappend(sources, memcpy(palloc(sizeof(source)), &source, sizeof(source)));
+	}
+	return sources;
+}
+
+void
+tk_remember_row_source(const char *schema, const char *name, TkRowSource source)
+{
+	TkCell		of_root = TK_CELL("root", CStringGetTextDatum(source.table));
+	TkCell		derived = TK_CELL("is_derived", BoolGetDatum(true));
+	TkCell		filter = {"filtered_by", source.filtered_by ? tk_make_name(source.filtered_by) : 0, !source.filtered_by};
+
+	if (tk_find_row(DETACHED, TK_CELLS(NAMED(schema, name), of_root, derived, filter)) == NULL)
+		tk_insert_row(DETACHED, TK_CELLS(NAMED(schema, name), of_root, derived, filter));
 }
 
 /* The root may be a detached partition itself, whose rows have belonged to its own former roots. */
@@ -62,6 +93,8 @@ tk_remember_detach(Oid relid, Oid parent)
 	if (root_name == NULL || root_schema == NULL || get_rel_name(relid) == NULL ||
 		get_rel_persistence(relid) == RELPERSISTENCE_TEMP || !OidIsValid(tk_own_table(DETACHED)))
 		return;
+	foreach(lc, tk_list_row_sources(root_schema, root_name))
+		tk_remember_row_source(name_schema(relid), get_rel_name(relid), *(const TkRowSource *) lfirst(lc));
 	known = list_former_roots(relid);
 	foreach(lc, lappend(list_former_roots(root), psprintf("%s.%s", root_schema, root_name)))
 	{

@@ -1,6 +1,6 @@
 /*
  * detached.h
- *	  Remembers from which tables a former partition was detached, for the pipelines that exclude one of them.
+ *	  Remembers whose rows a table has, for the pipelines that exclude or filter these rows.
  *
  * No function needs SPI or a pipeline in the database.
  */
@@ -10,6 +10,17 @@
 #include "postgres.h"
 
 #include "pipelines/definitions.h"
+
+/* A table from which another one was renamed or derived */
+typedef struct TkRowSource
+{
+	const char *table;			/* "schema.table", without quotes */
+	const char *filtered_by;	/* the pipeline in which it had the option "where"; NULL: it was excluded */
+} TkRowSource;
+
+/* These store and return the TkRowSources of the table with this name, which needn't exist yet. */
+extern void tk_remember_row_source(const char *schema, const char *name, TkRowSource source);
+extern List *tk_list_row_sources(const char *schema, const char *name);
 
 /* The table has just left this parent. */
 extern void tk_remember_detach(Oid relid, Oid parent);

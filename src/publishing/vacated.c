@@ -34,21 +34,6 @@
 #define MEMORY_USECS (30 * USECS_PER_DAY)
 
 static List *
-read_text_array(Datum array)
-{
-	List	   *texts = NIL;
-	Datum	   *elements;
-	int			n;
-
-	if (array == (Datum) 0)
-		return NIL;
-	deconstruct_array(DatumGetArrayTypeP(array), TEXTOID, -1, false, TYPALIGN_INT, &elements, NULL, &n);
-	for (int i = 0; i < n; i++)
-		texts = lappend(texts, TextDatumGetCString(elements[i]));
-	return texts;
-}
-
-static List *
 find_name(const TkDefinition *d, const char *schema, const char *name)
 {
 	return tk_find_rows("vacated_name", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("schema", tk_make_name(schema)),
@@ -134,30 +119,60 @@ get_since(const TkRow *row)
 	return DatumGetTimestampTz(tk_get_value(row, "since"));
 }
 
-TkVacated *
-tk_read_vacated(const TkDefinition *d, Oid relid)
+static TkVacated *
+read_row(const TkRow *row)
+{
+	TkVacated  *vacated = palloc0(sizeof(TkVacated));
+
+	vacated->schema = tk_get_text(row, "schema");
+	vacated->name = tk_get_text(row, "name");
+	vacated->relid = DatumGetObjectId(tk_get_value(row, "table"));
+	vacated->options = DatumGetJsonbP(tk_get_value(row, "options"));
+	vacated->columns = tk_read_text_array(tk_get_value(row, "columns"));
+	vacated->had_rows = DatumGetBool(tk_get_value(row, "had_rows"));
+	vacated->needs_include = DatumGetBool(tk_get_value(row, "needs_include"));
+	vacated->types = tk_read_text_array(tk_get_value(row, "types"));
+	vacated->numbers = tk_read_text_array(tk_get_value(row, "numbers"));
+	vacated->kept_hidden = tk_is_null(row, "kept_hidden") ? NULL : DatumGetJsonbP(tk_get_value(row, "kept_hidden"));
+	return vacated;
+}
+
+/* Returns the TkVacated of the newest of these rows, or NULL. */
+static TkVacated *
+read_newest(const List *rows)
 {
 	const TkRow *row = NULL;
-	TkVacated  *vacated;
-	ListCell   *lc;
+	const ListCell *lc;
 
-	foreach(lc, find_name_of(d, relid))
+	foreach(lc, rows)
 	{
 		if (row == NULL || get_since(lfirst(lc)) > get_since(row))
 			row = (const TkRow *) lfirst(lc);
 	}
-	if (row == NULL)
-		return NULL;
-	vacated = palloc(sizeof(TkVacated));
-	vacated->relid = DatumGetObjectId(tk_get_value(row, "table"));
-	vacated->options = DatumGetJsonbP(tk_get_value(row, "options"));
-	vacated->columns = read_text_array(tk_get_value(row, "columns"));
-	vacated->had_rows = DatumGetBool(tk_get_value(row, "had_rows"));
-	vacated->needs_include = DatumGetBool(tk_get_value(row, "needs_include"));
-	vacated->types = read_text_array(tk_get_value(row, "types"));
-	vacated->numbers = read_text_array(tk_get_value(row, "numbers"));
-	vacated->kept_hidden = tk_is_null(row, "kept_hidden") ? NULL : DatumGetJsonbP(tk_get_value(row, "kept_hidden"));
-	return vacated;
+	return row != NULL ? read_row(row) : NULL;
+}
+
+TkVacated *
+tk_read_vacated(const TkDefinition *d, Oid relid)
+{
+	return read_newest(find_name_of(d, relid));
+}
+
+TkVacated *
+tk_read_vacated_name(const TkDefinition *d, const char *schema, const char *name)
+{
+	return read_newest(find_name(d, schema, name));
+}
+
+List *
+tk_list_vacated(const TkDefinition *d)
+{
+	List	   *rows = tk_find_rows("vacated_name", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id)));
+	ListCell   *lc;
+
+	foreach(lc, rows)
+		lfirst(lc) = read_row(lfirst(lc));
+	return rows;
 }
 
 List *

@@ -13,13 +13,16 @@
 
 typedef struct TkVacated
 {
+	char	   *schema;			/* these two are set only by the readers */
+	char	   *name;
 	Oid			relid;			/* the table that had the name, perhaps dropped; InvalidOid if it has taken over
 								 * another vacated name since, or was not restored */
 	Jsonb	   *options;		/* its options then */
 	List	   *columns;		/* of char *: its columns then */
 	List	   *types;			/* by tk_column_types() */
 	List	   *numbers;		/* of char *: their attnums; NIL if the table was dropped, or the row has none */
-	Jsonb	   *kept_hidden;	/* from tk_load_kept_names(); NULL if the row has none */
+	Jsonb	   *kept_hidden;	/* from tk_describe_kept_warning(); NULL if the row has none */
+	List	   *kept;			/* only from tk_find_vacated(): its columns (char *) with a kept mask */
 	bool		had_rows;
 	bool		needs_include;	/* see tk_give_up_unmatched_names() */
 } TkVacated;
@@ -35,6 +38,10 @@ extern bool tk_presume_rows_of_vacated(const TkDefinition *d, const char *schema
 
 /* If a table has vacated the name that this table has now, returns what was stored then; otherwise NULL. */
 extern TkVacated *tk_read_vacated(const TkDefinition *d, Oid relid);
+
+/* Return the TkVacated of each name, and that of one name or NULL. */
+extern List *tk_list_vacated(const TkDefinition *d);
+extern TkVacated *tk_read_vacated_name(const TkDefinition *d, const char *schema, const char *name);
 
 /* Returns the set of tables that now have a vacated name. */
 extern List *tk_tables_with_vacated_names(const TkDefinition *d);

@@ -16,6 +16,7 @@
 #include "own_catalog/copy_marks.h"
 #include "own_catalog/oids.h"
 #include "publishing/definition_checks.h"
+#include "publishing/originals.h"
 #include "publishing/wanted.h"
 #include "tables/children.h"
 #include "tables/sending.h"
@@ -87,7 +88,7 @@ tk_check_not_excluded(const TkDefinition *d, Oid relid)
 void
 tk_check_not_included(const TkDefinition *d, Oid relid)
 {
-	if (tk_is_wanted_by_patterns(d, relid) && tk_is_table_of(relid, d->owner))
+	if (tk_is_wanted_by_patterns(d, relid) && tk_is_table_of(relid, d->owner) && tk_find_scratch_original(d, relid) == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table %s matches the option include of pipeline \"%s\"", tk_qualified_name(relid), d->name),

@@ -12,7 +12,8 @@
 #include "replication/logicalworker.h"
 #include "utils/builtins.h"
 
-#include "masks/kept_hidden.h"
+#include "masks/hidden_names.h"
+#include "masks/kept_masks.h"
 #include "masks/masked.h"
 #include "membership/arguments.h"
 #include "membership/matching.h"
@@ -33,6 +34,8 @@ PG_FUNCTION_INFO_V1(tk_relay_keep_masks);
 PG_FUNCTION_INFO_V1(tk_relay_inherit_names);
 PG_FUNCTION_INFO_V1(tk_relay_add_detached);
 PG_FUNCTION_INFO_V1(tk_relay_set_snapshot);
+
+#define FOLDED_COLUMN "pg_catalog.lower(\"column\" COLLATE pg_catalog.\"C\")"
 
 /* Begins a function whose first argument is a pipeline's id. */
 static const TkDefinition *
@@ -89,7 +92,7 @@ tk_relay_warn(PG_FUNCTION_ARGS)
 /*
  * SQL: kafka.relay_keep_masks(pipeline_id integer, root regclass, masks jsonb) returns void
  *
- * Gives the table those of these masks that it lacks.  Marks all as kept ones (masks/kept_hidden.c), because no user
+ * Gives the table those of these masks that it lacks.  All become kept ones (masks/kept_masks.c), because no user
  * has set them on this relay.  Only a table that is sent gets the warning.
  */
 Datum
@@ -101,8 +104,7 @@ tk_relay_keep_masks(PG_FUNCTION_ARGS)
 	Jsonb	   *masks = PG_GETARG_JSONB_P(2);
 
 	tk_add_masks(d, relid, masks, tk_no_options());
-	tk_masks_change(relid);
-	tk_mark_kept_masks(d, relid, tk_list_option_names(masks), tk_publishes_table(d, relid));
+	tk_keep_given_masks(d, relid, masks, tk_publishes_table(d, relid));
 	tk_end_section(&saved);
 	PG_RETURN_VOID();
 }
@@ -111,8 +113,9 @@ tk_relay_keep_masks(PG_FUNCTION_ARGS)
  * SQL: kafka.relay_inherit_names(pipeline name) returns void
  *
  * The lost relay's rows of kafka.hidden_name replace this relay's rows for the same pipeline and names.  An heir has
- * taken all its tables for ones that are sent already, although some may have come while the relay was lost.  If the
- * pipeline doesn't exist, the rows hold for a later one of that name.
+ * taken all its columns for ones that are sent already, although some may have come while the relay was lost.  So it
+ * also forgets that it sends email_new in clear if the lost relay has hidden email.  If the pipeline doesn't exist, the
+ * rows hold for a later one of that name.
  */
 Datum
 tk_relay_inherit_names(PG_FUNCTION_ARGS)
@@ -121,10 +124,11 @@ tk_relay_inherit_names(PG_FUNCTION_ARGS)
 		"WITH lost AS (SELECT h.* FROM kafka.relay_list_lost($1, 'row'), "
 		"pg_catalog.jsonb_populate_record(NULL::kafka.hidden_name, note -> 'row') h "
 		"WHERE is_current AND note ->> 'of' = 'hidden_name'), "
+		"names (name) AS (SELECT DISTINCT " FOLDED_COLUMN " FROM lost), "
 		"own AS (DELETE FROM kafka.hidden_name WHERE pipeline = $1 "
-		"AND pg_catalog.lower(\"column\" COLLATE pg_catalog.\"C\") "
-		"IN (SELECT pg_catalog.lower(\"column\" COLLATE pg_catalog.\"C\") FROM lost)) "
-		"INSERT INTO kafka.hidden_name SELECT $1, \"column\", \"table\", mask FROM lost",
+		"AND (" FOLDED_COLUMN " IN (TABLE names) OR (mask IS NULL AND EXISTS (SELECT FROM names "
+		"WHERE name <> '' AND pg_catalog.strpos(" FOLDED_COLUMN ", name) > 0)))) "
+		"INSERT INTO kafka.hidden_name SELECT $1, \"column\", \"table\", mask, kind, columns FROM lost",
 		1, {NAMEOID}, NULL
 	};
 	Privileged	saved;
@@ -137,7 +141,10 @@ tk_relay_inherit_names(PG_FUNCTION_ARGS)
 
 		tk_name_memory_changes();
 		if (d != NULL)
+		{
+			tk_follow_secrets_option(d);
 			tk_review_pipeline(d);
+		}
 	}
 	tk_end_section(&saved);
 	PG_RETURN_VOID();

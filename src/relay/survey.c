@@ -78,6 +78,14 @@
 	"WHERE kafka.relay_find_type(t) IS NOT NULL) " \
 	"OR NOT description ? 'digest' OR description ? 'awaits_identity'"
 
+/* The tables that the relay excludes, with their columns.  $2: only those that are new since this horizon; or NULL. */
+#define LIST_EXCLUDED \
+	"SELECT json_agg(t) FROM (SELECT n.nspname AS schema, c.relname AS table, c.oid AS source_oid, ARRAY(" \
+	"SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) AS columns " \
+	"FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('r', 'p') " \
+	"AND NOT c.relispartition AND c.relpersistence <> 't' AND (age(c.xmin) <= age($2::xid)) IS NOT FALSE " \
+	"AND n.nspname || '.' || c.relname ~* ('^(?:' || $1 || ')$')) t"
+
 #define DESCRIBE_TYPES \
 	"SELECT jsonb_build_object('descriptions', ARRAY(SELECT d || '{\"altered\": true}' " \
 	"FROM kafka_relay_NAME.describe_table($1) d WHERE d ->> 'is' = 'type'))"
@@ -152,6 +160,16 @@ resume_differences(const TkRelay *relay, Survey *survey)
 	ask_for_descriptions(relay, undescribed);
 }
 
+/* Pipelines must know the excluded tables, to hold back what a migration makes of them (publishing/originals.c). */
+static void
+note_excluded_tables(const TkRelay *relay, bool is_full)
+{
+	TkTextRows	found = tk_ask_source(tk_control, relay, LIST_EXCLUDED, TK_ARGS(relay->exclude, is_full ? NULL : horizon));
+
+	if (tk_text_at(found, 0, 0) != NULL)
+		(void) tk_relay_query("SELECT kafka.relay_note_excluded($1::jsonb)", TK_ARGS(tk_text_at(found, 0, 0)));
+}
+
 /* The horizon stays while differences are postponed, because the stream may bring only some of a table's DDL. */
 static void
 compare_catalogs(const TkRelay *relay, Survey *survey, bool may_postpone)
@@ -165,6 +183,8 @@ compare_catalogs(const TkRelay *relay, Survey *survey, bool may_postpone)
 	survey->took_ms[1] = survey->took_ms[0];
 	survey->took_ms[0] = (tk_now_us() - begun_us) / 1000;
 	wal_end = tk_parse_lsn(tk_text_at(found, 0, 2));
+	if (relay->exclude != NULL)
+		note_excluded_tables(relay, survey == &full);
 	if (survey == &full || strcmp(objects, "[]") != 0)
 		differences = tk_relay_query(FIND_DIFFERENCES, TK_ARGS(objects, survey == &full ? "true" : "false"));
 	if (may_postpone && differences.nrows >= MANY_DIFFERENCES)

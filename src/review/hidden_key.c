@@ -55,7 +55,7 @@ tk_review_hidden_key(TkReview *review, const List *key)
 
 		if (is_unfit(column, key) && column->origin == TK_BY_RULE)
 			ruled = list_append_unique_ptr(ruled, column->name);
-		else if (is_unfit(column, key) && (column->origin == TK_BY_MASK || column->origin == TK_BY_NAME))
+		else if (is_unfit(column, key) && column->origin >= TK_BY_MASK && column->origin <= TK_BY_NAME)
 			masked = list_append_unique_ptr(masked, column->name);
 		else if (column->origin == TK_BY_GENERATED)
 			add_generated_key(review, column);
@@ -71,8 +71,8 @@ tk_review_hidden_key(TkReview *review, const List *key)
 									 "so the table is not sent",
 									 tk_qualified_name(table->relid), (char *) linitial(ruled != NIL ? ruled : masked),
 									 ruled != NIL ? "the option column_rules hides" :
-									 tk_reviewed_column(review, linitial(masked))->origin == TK_BY_MASK ?
-									 "the option mask hides" : "has a hidden name"),
+									 tk_reviewed_column(review, linitial(masked))->origin == TK_BY_NAME ?
+									 "has a hidden name" : "a mask hides"),
 							psprintf("A key can have the mask \"hash\". If it may be sent in clear, %s.", remedy));
 }
 

@@ -3,7 +3,7 @@
  *	  Decides the mask of each column of a table, for the worker and for sessions.
  *
  * tk_decide_masks() is the only function that knows the precedence: the options columns, mask and column_rules, and
- * then the hidden names.  It runs when a table is described, and never for a row.  Its callers differ only in their
+ * then the hidden names.  A kept mask is the least that a column gets from these.  It runs when a table is described, and never for a row.  Its callers differ only in their
  * sources: sessions take today's catalog, decode/masks.c also that of a change's time, and changes/ruled_names.c the
  * names from before a command.
  *
@@ -23,7 +23,6 @@
 #include "own_catalog/relay_copies.h"
 #include "tables/column_masks.h"
 #include "tables/generated_columns.h"
-#include "tables/name_memory.h"
 #include "tables/table_key.h"
 #include "tables/types.h"
 
@@ -72,7 +71,7 @@ find_given_mask(const TkMaskSources *sources, const char *name)
 			continue;
 		if (sources->rules == NIL || foreach_current_index(lc) < sources->own_masks || mask->kind == TK_MASK_OMIT)
 			return mask;
-		if (found == NULL || tk_reveals(mask, found) || (found->kind == TK_MASK_HASH && mask->kind == TK_MASK_REPLACE))
+		if (tk_is_stricter(mask, found))
 			found = mask;
 	}
 	return found;
@@ -127,34 +126,6 @@ apply_rule(const TkMaskSources *sources, int index, const TkRuledName *name, Lis
 	}
 }
 
-/* The table's own entry comes first, and then the strictest of the partitioned tables above it. */
-const TkMask *
-tk_find_mask_of_name(const TkDefinition *d, Oid relid, const List *names, const char *column)
-{
-	const TkMask *found;
-	bool		is_inherited = false;
-	const ListCell *lc;
-
-	if (!tk_recall_mask(d, TK_ANY_TABLE, column, &found))
-		return NULL;
-	foreach(lc, names)
-	{
-		const TkRuledName *name = (const TkRuledName *) lfirst(lc);
-		const TkMask *mask;
-
-		if (!tk_recall_mask(d, name->qualified, column, &mask))
-			continue;
-		if (name->relid == relid)
-			return mask;
-		if (get_rel_relkind(name->relid) != RELKIND_PARTITIONED_TABLE)
-			continue;
-		if (!is_inherited || tk_is_stricter(mask, found))
-			found = mask;
-		is_inherited = true;
-	}
-	return found;
-}
-
 static bool
 is_generated(Oid relid, const TkColumnMask *column)
 {
@@ -173,21 +144,52 @@ is_generated(Oid relid, const TkColumnMask *column)
  * needs no mask, but an earlier change may still have it.
  */
 static void
-apply_hidden_name(const TkMaskSources *sources, TkColumnMask *column)
+apply_hidden_name(const TkMaskSources *sources, TkNamedTable *table, TkColumnMask *column)
 {
 	const TkTableEntry *listing = sources->listing;
-	const TkMask *mask;
+	TkRecalledMask recalled;
 
-	if (column->origin != TK_BY_DEFAULT ||
+	if (column->origin != TK_BY_DEFAULT || sources->is_fixed ||
 		(sources->is_current && listing != NULL && listing->columns != NIL &&
 		 tk_has_column(listing->columns, column->name) == listing->except))
 		return;
-	mask = sources->is_fixed ? tk_find_mask(sources->named, tk_copy_name(column->name)) :
-		tk_find_mask_of_name(sources->d, sources->relid, sources->names, column->name);
-	if (mask == NULL || is_generated(sources->relid, column))
+	recalled = tk_find_mask_of_name(table, column->name);
+	if (recalled.mask == NULL || is_generated(sources->relid, column))
 		return;
-	column->mask = mask;
+	column->mask = recalled.mask;
+	column->is_guess = recalled.is_guess;
 	column->origin = TK_BY_NAME;
+}
+
+/* Returns the mask that the column gets at least, or NULL.  Fixed sources treat those of hidden names alike. */
+static const TkMask *
+find_least_mask(const TkMaskSources *sources, const TkNamedTable *table, const TkColumnMask *column)
+{
+	return sources->is_fixed ? tk_find_mask(sources->named, tk_copy_name(column->name)) :
+		tk_find_kept_mask(table, column->name);
+}
+
+/* A relay's successor and releases before 3.0 store a kept mask in the option too, where it must not beat a rule. */
+static void
+set_aside_kept_mask(const TkNamedTable *table, TkColumnMask *column)
+{
+	if (column->origin != TK_BY_MASK || !tk_masks_alike(tk_find_kept_mask(table, column->name), column->mask))
+		return;
+	column->mask = NULL;
+	column->origin = TK_BY_DEFAULT;
+}
+
+static void
+apply_kept_mask(const TkMaskSources *sources, const TkNamedTable *table, TkColumnMask *column)
+{
+	const TkMask *least = column->origin >= TK_BY_MASK ? find_least_mask(sources, table, column) : NULL;
+
+	if (!tk_is_stricter(least, column->mask))
+		return;
+	column->mask = least;
+	column->origin = TK_BY_KEPT;
+	column->rule = NULL;
+	column->rule_number = 0;
 }
 
 /* Does the option "columns", or the column list of a user's publication, name the column as one that is sent? */
@@ -263,17 +265,25 @@ omit_generated_columns(const TkMaskSources *sources, List *columns)
 List *
 tk_decide_masks(const TkMaskSources *sources, List *columns)
 {
+	TkNamedTable table = {.d = sources->d,.relid = sources->relid,.names = sources->names,.entry = sources->listing};
 	const ListCell *lc;
 
 	foreach(lc, columns)
+	{
 		apply_table_options(sources, lfirst(lc));
+		if (!sources->is_fixed)
+			set_aside_kept_mask(&table, lfirst(lc));
+	}
 	for (int i = 0; i < list_length(sources->rules); i++)
 	{
 		foreach(lc, sources->names)
 			apply_rule(sources, i, lfirst(lc), columns);
 	}
 	foreach(lc, sources->names != NIL ? columns : NIL)
-		apply_hidden_name(sources, lfirst(lc));
+	{
+		apply_kept_mask(sources, &table, lfirst(lc));
+		apply_hidden_name(sources, &table, lfirst(lc));
+	}
 	omit_generated_columns(sources, columns);
 	return columns;
 }
@@ -291,7 +301,9 @@ tk_spares_hidden_key(const List *rules, const List *columns)
 
 	foreach(lc, columns)
 	{
-		if (((const TkColumnMask *) lfirst(lc))->origin == TK_BY_NAME)
+		TkMaskOrigin origin = ((const TkColumnMask *) lfirst(lc))->origin;
+
+		if (origin == TK_BY_NAME || origin == TK_BY_KEPT)
 			return true;
 	}
 	return rules != NIL;
@@ -316,6 +328,23 @@ tk_list_ruled_names(const List *relids)
 		names = lappend(names, name);
 	}
 	return names;
+}
+
+const char *
+tk_name_for_memory(Oid relid)
+{
+	const List *names = tk_list_ruled_names(list_make1_oid(relid));
+
+	return names != NIL ? ((const TkRuledName *) linitial(names))->qualified : NULL;
+}
+
+TkNamedTable
+tk_name_table(const TkDefinition *d, Oid relid)
+{
+	TkNamedTable table = {.d = d,.relid = relid,.names = tk_list_ruled_names(tk_tables_above(list_make1_oid(relid)))};
+
+	table.entry = d->pipeline_id != 0 ? tk_load_table_entry(d, relid) : NULL;
+	return table;
 }
 
 const List *

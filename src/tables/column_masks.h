@@ -9,6 +9,10 @@
 
 #include "pipelines/definitions.h"
 #include "tables/mask_values.h"
+#include "tables/name_reach.h"
+
+/* A pattern that matches this name of a table or column is taken to match any. */
+#define TK_ANY_NAME "zqxj"
 
 /* What has decided on a column, in the order of precedence */
 typedef enum TkMaskOrigin
@@ -16,6 +20,7 @@ typedef enum TkMaskOrigin
 	TK_BY_MISSING_TYPE,			/* a relay lacks its type */
 	TK_BY_COLUMNS,				/* the option columns, where no column list of a publication applies it */
 	TK_BY_MASK,					/* the option mask of the table or of a relative */
+	TK_BY_KEPT,					/* a kept mask, where it hides more than the mask or rule */
 	TK_BY_RULE,
 	TK_BY_NAME,					/* the pipeline has hidden a column of this name before */
 	TK_BY_GENERATED,			/* the option generated_columns, where no publication applies it */
@@ -30,16 +35,9 @@ typedef struct TkColumnMask
 	TkMaskOrigin origin;
 	const TkColumnRule *rule;	/* these two are set for TK_BY_RULE */
 	int			rule_number;	/* from 1 */
+	bool		is_guess;		/* for TK_BY_NAME: the name only looks like that of a secret */
 	const char *omitter;		/* only from tk_decide_sent_columns(): what leaves it out before any mask */
 } TkColumnMask;
-
-/* A name by which rules know a table */
-typedef struct TkRuledName
-{
-	Oid			relid;
-	char	   *schema;
-	char	   *qualified;		/* "schema.table", without quotes */
-} TkRuledName;
 
 /* All that the decision depends on, as of today or of an earlier time */
 typedef struct TkMaskSources
@@ -52,7 +50,7 @@ typedef struct TkMaskSources
 	int			own_masks;		/* so many of them are its own */
 	const List *rules;			/* of TkColumnRule; NIL for an outbox */
 	const List *names;			/* of TkRuledName: the table and its ancestors; NIL if nothing goes by names */
-	const List *named;			/* of TkMask: with is_fixed, those that hidden names give to the columns */
+	const List *named;			/* of TkMask: with is_fixed, those that the memory gives to the columns */
 	bool		is_fixed;
 } TkMaskSources;
 
@@ -62,8 +60,9 @@ extern List *tk_list_columns(Oid relid);
 /* Decides on these columns, and returns them.  It reads only the catalog caches, so decoding can call it. */
 extern List *tk_decide_masks(const TkMaskSources *sources, List *columns);
 
-/* Returns the mask that a column of this table gets by its name, or NULL.  names: as in TkMaskSources. */
-extern const TkMask *tk_find_mask_of_name(const TkDefinition *d, Oid relid, const List *names, const char *column);
+/* Describes a table for the pipeline's memory, by today's catalog.  The second function is NULL if it is gone. */
+extern TkNamedTable tk_name_table(const TkDefinition *d, Oid relid);
+extern const char *tk_name_for_memory(Oid relid);
 
 /* Do names decide on columns, by rules or because the pipeline has hidden them? */
 extern bool tk_goes_by_names(const TkDefinition *d);

@@ -1,14 +1,28 @@
 /*
  * mask_values.c
  *	  Copies, spells and compares masks.
+ *
+ * rank_mask() alone knows which mask reveals more.  SQL and the container's program ask it by kafka.rank_mask().
  */
 #include "postgres.h"
 
+#include "fmgr.h"
 #include "utils/builtins.h"
 #include "utils/json.h"
 
 #include "base/pg_compat.h"
+#include "options/option_values.h"
 #include "tables/mask_values.h"
+
+PG_FUNCTION_INFO_V1(tk_rank_mask);
+
+const TkMask *
+tk_parse_mask(Jsonb *mask)
+{
+	Jsonb	   *masks = tk_set_option(tk_no_options(), "column", mask);
+
+	return linitial(tk_parse_table_options(tk_set_option(tk_no_options(), "mask", masks), "a table")->masks);
+}
 
 Jsonb *
 tk_format_mask(const TkMask *mask)
@@ -50,6 +64,7 @@ tk_masks_alike(const TkMask *a, const TkMask *b)
 		(a->kind != TK_MASK_REPLACE || strcmp(a->text, b->text) == 0);
 }
 
+/* Returns a number that is higher the more a mask reveals.  From 0 on it is the number of characters that it shows. */
 static int64
 rank_mask(const TkMask *mask)
 {
@@ -67,18 +82,14 @@ tk_is_stricter(const TkMask *a, const TkMask *b)
 }
 
 bool
-tk_shows_more(const TkMask *old, const TkMask *new)
-{
-	if (old == NULL || new == NULL)
-		return old != NULL;
-	return tk_reveals(old, new) || (tk_spoils_key(old) && new->kind == TK_MASK_HASH) ||
-		(old->kind == TK_MASK_OMIT && new->kind == TK_MASK_REPLACE);
-}
-
-bool
 tk_reveals(const TkMask *old, const TkMask *new)
 {
-	return old != NULL &&
-		(new == NULL ||
-		 (new->kind == TK_MASK_TRUNCATE && (old->kind != TK_MASK_TRUNCATE || old->length < new->length)));
+	return tk_is_stricter(old, new) && rank_mask(new) >= 0;
+}
+
+/* SQL: kafka.rank_mask(mask jsonb) returns bigint.  Null stands for no mask. */
+Datum
+tk_rank_mask(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_INT64(rank_mask(PG_ARGISNULL(0) ? NULL : tk_parse_mask(PG_GETARG_JSONB_P(0))));
 }

@@ -1,6 +1,6 @@
 /*
  * name_memory.c
- *	  Reads and writes kafka.hidden_name: the names of the columns that a pipeline has hidden.
+ *	  Reads and writes kafka.hidden_name: all that a pipeline remembers of the columns that it has hidden.
  *
  * The table is marked as a catalog, so a name that is revealed stays hidden in earlier changes.  Decoding can't follow
  * an index into a new file.  So each process reads all rows into a hash table, and again when they have changed.
@@ -14,6 +14,8 @@
 #include "postgres.h"
 
 #include "access/table.h"
+#include "catalog/pg_type.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/formatting.h"
 #include "utils/hsearch.h"
@@ -24,7 +26,6 @@
 #include "base/invalidation.h"
 #include "base/pg_compat.h"
 #include "options/dated_options.h"
-#include "options/option_values.h"
 #include "own_catalog/members.h"
 #include "tables/mask_values.h"
 #include "tables/name_memory.h"
@@ -32,8 +33,20 @@
 
 #define MEMORY "hidden_name"
 
-/* No column has this name.  Its entry tells that the pipeline has others. */
+/* The values of the column "kind", which is null for an ordinary entry */
+#define KIND_KEPT 'k'
+#define KIND_ORIGINAL 'o'
+#define KIND_GUESS 'g'			/* an original; with ANY_COLUMN: the pipeline guesses */
+
+/* No column has this name.  In the hash table it stands for facts about the whole pipeline, which these name. */
 #define ANY_COLUMN ""
+#define HAS_ROWS TK_ANY_TABLE
+#define HAS_ORIGINALS ORIGINALS
+#define HAS_KEPT "!"
+#define GUESSES "?"
+
+/* In place of a table, whose name has a dot: the entry of the hash table that has the originals of a name */
+#define ORIGINALS "*"
 
 typedef struct NameKey
 {
@@ -45,7 +58,8 @@ typedef struct NameKey
 typedef struct NameEntry
 {
 	NameKey		key;
-	const TkMask *mask;
+	TkNameEntry entry;
+	List	   *originals;
 } NameEntry;
 
 static Oid	catalog = InvalidOid;	/* kafka.hidden_name, when it was last read */
@@ -65,10 +79,20 @@ search(HTAB *entries, const char *pipeline, const char *table, const char *colum
 
 	namestrcpy(&key.pipeline, pipeline);
 	namestrcpy(&key.column, column);
-	for (char *c = NameStr(key.column); strcmp(table, TK_ANY_TABLE) == 0 && *c != '\0'; c++)
+	for (char *c = NameStr(key.column); strchr(table, '.') == NULL && *c != '\0'; c++)
 		*c = (char) pg_ascii_tolower((unsigned char) *c);
 	strlcpy(key.table, table, sizeof(key.table));
 	return hash_search(entries, &key, action, found);
+}
+
+static NameEntry *
+enter(HTAB *entries, const char *pipeline, const char *table, const char *column, bool *found)
+{
+	NameEntry  *entry = search(entries, pipeline, table, column, HASH_ENTER, found);
+
+	if (!*found)
+		*entry = (NameEntry) {.key = entry->key};
+	return entry;
 }
 
 /* Decoding can't read a text that is stored apart from its row. */
@@ -76,29 +100,63 @@ static const TkMask *
 read_mask(const TkRow *row)
 {
 	static const TkMask omit = {.kind = TK_MASK_OMIT};
-	Jsonb	   *masks;
 
 	if (tk_is_null(row, "mask"))
 		return NULL;
 	if (VARATT_IS_EXTERNAL(DatumGetPointer(tk_get_value(row, "mask"))))
 		return &omit;
-	masks = tk_set_option(tk_no_options(), "column", DatumGetJsonbP(tk_get_value(row, "mask")));
-	return linitial(tk_parse_table_options(tk_set_option(tk_no_options(), "mask", masks), "kafka." MEMORY)->masks);
+	return tk_parse_mask(DatumGetJsonbP(tk_get_value(row, "mask")));
+}
+
+static char
+read_kind(const TkRow *row)
+{
+	return DatumGetChar(tk_get_value(row, "kind"));
+}
+
+static TkOriginal *
+read_original(const TkRow *row, const TkMask *mask)
+{
+	TkOriginal *original = palloc(sizeof(TkOriginal));
+	ArrayType  *array = DatumGetArrayTypeP(tk_get_value(row, "columns"));
+	List	   *columns = NIL;
+
+	for (int i = 0; i < ArrayGetNItems(ARR_NDIM(array), ARR_DIMS(array)); i++)
+		columns = lappend_int(columns, ((const int32 *) ARR_DATA_PTR(array))[i]);
+	*original = (TkOriginal) {tk_get_text(row, "table"), columns, mask, read_kind(row) == KIND_GUESS};
+	return original;
 }
 
 static void
 add_entry(HTAB *entries, const TkRow *row, MemoryContext lasting)
 {
 	const char *pipeline = tk_get_text(row, "pipeline");
+	const char *column = tk_get_text(row, "column");
+	const char *table = tk_get_text(row, "table");
 	const TkMask *mask = read_mask(row);
-	bool		found;
-	NameEntry  *entry = search(entries, pipeline, tk_get_text(row, "table"), tk_get_text(row, "column"), HASH_ENTER,
-							   &found);
 	MemoryContext caller = MemoryContextSwitchTo(lasting);
+	NameEntry  *entry;
+	bool		found;
 
-	if (!found || tk_is_stricter(mask, entry->mask))
-		entry->mask = mask != NULL ? tk_copy_mask(mask, "") : NULL;
-	search(entries, pipeline, TK_ANY_TABLE, ANY_COLUMN, HASH_ENTER, NULL)->mask = NULL;
+	mask = mask != NULL ? tk_copy_mask(mask, "") : NULL;
+	(void) enter(entries, pipeline, HAS_ROWS, ANY_COLUMN, &found);
+	if (strcmp(column, ANY_COLUMN) == 0)
+		(void) enter(entries, pipeline, GUESSES, ANY_COLUMN, &found);
+	else if (!tk_is_null(row, "columns"))
+	{
+		(void) enter(entries, pipeline, HAS_ORIGINALS, ANY_COLUMN, &found);
+		entry = enter(entries, pipeline, ORIGINALS, column, &found);
+		entry->originals = lappend(entry->originals, read_original(row, mask));
+	}
+	else
+	{
+		entry = enter(entries, pipeline, table, column, &found);
+		if (!found || tk_is_stricter(mask, entry->entry.mask))
+			entry->entry.mask = mask;
+		entry->entry.is_kept |= read_kind(row) == KIND_KEPT;
+		if (entry->entry.is_kept)
+			(void) enter(entries, pipeline, HAS_KEPT, ANY_COLUMN, &found);
+	}
 	MemoryContextSwitchTo(caller);
 }
 
@@ -157,9 +215,8 @@ find_entry(const TkDefinition *d, const char *table, const char *column)
 }
 
 List *
-tk_list_pipelines_hiding(const char *column)
+tk_list_remembering_pipelines(void)
 {
-	const char *folded = tk_fold_name(column);
 	List	   *names = NIL;
 	HASH_SEQ_STATUS scan;
 	const NameEntry *entry;
@@ -167,7 +224,7 @@ tk_list_pipelines_hiding(const char *column)
 	hash_seq_init(&scan, get_entries());
 	while ((entry = hash_seq_search(&scan)) != NULL)
 	{
-		if (strcmp(entry->key.table, TK_ANY_TABLE) == 0 && strcmp(NameStr(entry->key.column), folded) == 0)
+		if (strcmp(entry->key.table, HAS_ROWS) == 0 && strcmp(NameStr(entry->key.column), ANY_COLUMN) == 0)
 			names = lappend(names, pstrdup(NameStr(entry->key.pipeline)));
 	}
 	return names;
@@ -176,22 +233,65 @@ tk_list_pipelines_hiding(const char *column)
 bool
 tk_has_hidden_names(const TkDefinition *d)
 {
-	return find_entry(d, TK_ANY_TABLE, ANY_COLUMN) != NULL;
+	return find_entry(d, HAS_ROWS, ANY_COLUMN) != NULL;
+}
+
+bool
+tk_has_originals(const TkDefinition *d)
+{
+	return find_entry(d, HAS_ORIGINALS, ANY_COLUMN) != NULL;
+}
+
+bool
+tk_has_kept_masks(const TkDefinition *d)
+{
+	return find_entry(d, HAS_KEPT, ANY_COLUMN) != NULL;
+}
+
+bool
+tk_guesses_secrets(const TkDefinition *d)
+{
+	return find_entry(d, GUESSES, ANY_COLUMN) != NULL;
 }
 
 bool
 tk_is_hidden_name(const TkDefinition *d, const char *column)
 {
-	return column[0] != '\0' && find_entry(d, TK_ANY_TABLE, column) != NULL;
+	return column[0] != '\0' &&
+		(find_entry(d, TK_ANY_TABLE, column) != NULL || find_entry(d, ORIGINALS, column) != NULL);
+}
+
+const TkNameEntry *
+tk_recall_entry(const TkDefinition *d, const char *table, const char *column)
+{
+	const NameEntry *found = find_entry(d, table, column);
+	TkNameEntry *entry;
+	TkMask	   *mask;
+
+	if (found == NULL)
+		return NULL;
+	mask = found->entry.mask != NULL ? tk_copy_mask(found->entry.mask, "") : NULL;
+	entry = palloc(sizeof(TkNameEntry));
+	*entry = (TkNameEntry) {mask, found->entry.is_kept};
+	if (mask != NULL)
+		mask->column = tk_copy_name(column);
+	return entry;
 }
 
 bool
-tk_recall_mask(const TkDefinition *d, const char *table, const char *column, const TkMask **mask)
+tk_keeps_mask(const TkDefinition *d, const char *table, const char *column)
 {
-	const NameEntry *entry = find_entry(d, table, column);
+	const NameEntry *found = table != NULL ? find_entry(d, table, column) : NULL;
 
-	*mask = entry != NULL && entry->mask != NULL ? tk_copy_mask(entry->mask, tk_copy_name(column)) : NULL;
-	return entry != NULL;
+	return found != NULL && found->entry.is_kept;
+}
+
+const List *
+tk_recall_originals(const TkDefinition *d, const char *column)
+{
+	const NameEntry *entry = find_entry(d, ORIGINALS, column);
+
+	return entry != NULL ? entry->originals : NIL;
 }
 
 char *
@@ -200,18 +300,60 @@ tk_fold_name(const char *column)
 	return asc_tolower(column, strlen(column));
 }
 
-void
-tk_remember_mask(const TkDefinition *d, const char *table, const char *column, const TkMask *mask)
+#define OF_COLUMN(d, table, column) \
+	TK_CELL("pipeline", tk_make_name((d)->name)), TK_CELL("column", tk_make_name(column)), \
+	TK_CELL("table", CStringGetTextDatum(table))
+
+/* kind: 0 for an ordinary entry.  columns: only for an original. */
+static void
+insert_row(const TkDefinition *d, const char *table, const char *column, const TkMask *mask, char kind,
+		   const ArrayType *columns)
 {
 	TkCell		stored = {"mask", mask != NULL ? JsonbPGetDatum(tk_format_mask(mask)) : (Datum) 0, mask == NULL};
-	TkCell		of_pipeline = TK_CELL("pipeline", tk_make_name(d->name));
-	TkCell		of_column = TK_CELL("column", tk_make_name(column));
-	TkCell		of_table = TK_CELL("table", CStringGetTextDatum(table));
+	TkCell		of_kind = {"kind", CharGetDatum(kind), kind == 0};
+	TkCell		of_columns = {"columns", PointerGetDatum(columns), columns == NULL};
+
+	tk_insert_row(MEMORY, TK_CELLS(OF_COLUMN(d, table, column), stored, of_kind, of_columns));
+}
+
+/* The stem of an original may have a dot, and so equal the name of a table. */
+void
+tk_forget_entry(const TkDefinition *d, const char *table, const char *column)
+{
 	ListCell   *lc;
 
-	foreach(lc, tk_find_rows(MEMORY, TK_CELLS(of_pipeline, of_column, of_table)))
-		(void) tk_delete_row(lfirst(lc));
-	tk_insert_row(MEMORY, TK_CELLS(of_pipeline, of_column, of_table, stored));
+	foreach(lc, tk_find_rows(MEMORY, TK_CELLS(OF_COLUMN(d, table, column))))
+	{
+		if (tk_is_null(lfirst(lc), "columns"))
+			(void) tk_delete_row(lfirst(lc));
+	}
+}
+
+void
+tk_remember_entry(const TkDefinition *d, const char *table, const char *column, TkNameEntry entry)
+{
+	tk_forget_entry(d, table, column);
+	insert_row(d, table, column, entry.mask, entry.is_kept ? KIND_KEPT : 0, NULL);
+}
+
+void
+tk_remember_original(const TkDefinition *d, const char *column, const TkOriginal *original)
+{
+	int			n = list_length(original->columns);
+	Datum	   *digests = palloc((n + 1) * sizeof(Datum));
+
+	for (int i = 0; i < n; i++)
+		digests[i] = Int32GetDatum(list_nth_int(original->columns, i));
+	insert_row(d, original->stem, column, original->mask, original->is_guess ? KIND_GUESS : KIND_ORIGINAL,
+			   construct_array(digests, n, INT4OID, sizeof(int32), true, TYPALIGN_INT));
+}
+
+void
+tk_remember_guessing(const TkDefinition *d, bool guesses)
+{
+	tk_forget_entry(d, TK_ANY_TABLE, ANY_COLUMN);
+	if (guesses)
+		insert_row(d, TK_ANY_TABLE, ANY_COLUMN, NULL, KIND_GUESS, NULL);
 }
 
 void
@@ -222,7 +364,7 @@ tk_forget_hidden_name(const TkDefinition *d, const char *column)
 
 	foreach(lc, tk_find_rows(MEMORY, TK_CELLS(TK_CELL("pipeline", tk_make_name(d->name)))))
 	{
-		if (strcmp(tk_fold_name(tk_get_text(lfirst(lc), "column")), folded) == 0)
+		if (strcmp(tk_fold_name(tk_get_text(lfirst(lc), "column")), folded) == 0 && read_kind(lfirst(lc)) != KIND_KEPT)
 			(void) tk_delete_row(lfirst(lc));
 	}
 }

@@ -7,8 +7,6 @@
  * A repair fills the topic of vouchers, but the consumers of cards get no further change.  So the warning table_gone
  * names the old topic, and no comparison of the new one settles it.  It ends when a table gets the old topic again, as
  * in a swap, or when the user dismisses it.
- *
- * The new table of a swap leaves a "scratch topic" instead, such as that of cards_new, which auto_repair empties.
  */
 #include "postgres.h"
 
@@ -18,13 +16,11 @@
 
 #include "kafka/wire/kafka_topic_ids.h"
 #include "own_catalog/oids.h"
-#include "publishing/definition_checks.h"
 #include "registry/table_changes.h"
 #include "tables/sending.h"
 #include "tables/table_topic.h"
 #include "topics/left_topics.h"
 #include "topics/topic_history.h"
-#include "topics/topic_wish.h"
 #include "warnings/kept_keys.h"
 #include "warnings/warning_hints.h"
 #include "warnings/warnings.h"
@@ -64,33 +60,6 @@ tk_warn_of_left_topic(const TkDefinition *d, Oid relid, const char *schema, cons
 	warning.reason = psprintf("table %s has become %s, but its old topic \"%s\" keeps its records and gets no more changes",
 							  quote_qualified_identifier(schema, name), tk_qualified_name(relid), topic);
 	tk_warn(d, &warning);
-}
-
-/* Returns the checkpoint of the topic's first records.  If the pipeline has yet to write them, they come last. */
-static int64
-find_first_checkpoint(const TkDefinition *d, const char *topic)
-{
-	const TkRow *row = tk_find_written_topic(d, topic);
-
-	return row != NULL ? DatumGetInt64(tk_get_value(row, "checkpoint_id")) : PG_INT64_MAX;
-}
-
-/*
- * RENAME cards TO cards_old also takes over a topic, if an earlier migration has dropped a table cards_old.  But
- * consumers read the topic of cards, and its successor may be late or never come.  So a scratch topic must not be older
- * than the one that its table takes over.  The ages of the first snapshots' topics tell nothing, so the table must also
- * be younger than the pipeline's publication.
- */
-void
-tk_leave_scratch_topic(const TkDefinition *d, Oid relid, const TkTopicName *left, const char *taken)
-{
-	if (left->chosen || left->key_tag.field != NULL || left->topic[0] == '\0' ||
-		relid < tk_publication_of_table(d, relid) ||
-		find_first_checkpoint(d, left->topic) < find_first_checkpoint(d, taken) ||
-		!tk_ends_rows_by_tombstones(tk_load_sent_table(d, relid)))
-		return;
-	tk_store_scratch_topic(d, left->topic, relid);
-	tk_note_table_change();
 }
 
 /* The worker stores an id of zeros for a topic that it finds deleted. */

@@ -21,9 +21,6 @@ extern TkWarning tk_describe_left_topic(const TkDefinition *d, Oid relid, const 
  */
 extern void tk_warn_of_left_topic(const TkDefinition *d, Oid relid, const char *schema, const char *name, bool had_rows);
 
-/* The table leaves a topic, and takes over another table's.  Has the first one emptied if it is a scratch topic. */
-extern void tk_leave_scratch_topic(const TkDefinition *d, Oid relid, const TkTopicName *left, const char *taken);
-
 /*
  * Returns the topics (String) that may have records of the table from before a rename, a new option topic, or a
  * swap.  InvalidOid: of all tables that are sent.  This goes by kafka.written_tag.

@@ -12,6 +12,7 @@
 #include "utils/rel.h"
 
 #include "masks/selection.h"
+#include "membership/held_back.h"
 #include "own_catalog/oids.h"
 #include "own_catalog/relay_copies.h"
 #include "protocol/pipeline.h"
@@ -46,11 +47,12 @@ should_be_sent(const TkDefinition *d, Oid relid)
 	return get_rel_relkind(relid) != '\0' && find_standing_warning(d, relid, KIND(NOT_SENT) | KIND(UNLOGGED)) != NULL;
 }
 
-/* A detached partition is meant to stay out, unless it has got a warning since, as for a new name. */
+/* A detached partition, a derived table and a scratch table are meant to stay out, unless they have a warning. */
 static bool
 is_no_archive(const TkDefinition *d, Oid relid)
 {
-	return tk_find_reason_to_hold_back(d, relid) == NULL;
+	return tk_find_reason_to_hold_back(d, relid) == NULL && !tk_has_hidden_rows(d, relid, NULL) &&
+		!tk_is_scratch_table(d, relid, NULL);
 }
 
 List *

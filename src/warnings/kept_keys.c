@@ -13,8 +13,8 @@
  * kafka.written_tag says which table has written each tag last.  So the worker stores an event when a tag passes to
  * another table, even if no session has noticed that.
  *
- * The new table of a swap leaves its first topic with an event of its own tag.  That row asks auto_repair to empty the
- * topic (verify/scratch_topics.c).  To a table that comes to the topic first, it is like the event of a dropped table.
+ * Release 2.0 gave the first topic of a swap's new table an event with a tag of its own.  That row asks auto_repair to
+ * empty the topic (verify/scratch_topics.c).  To a table that comes to the topic, it is like a dropped table's event.
  */
 #include "postgres.h"
 
@@ -331,12 +331,6 @@ tk_forget_kept_keys(const TkDefinition *d, Oid table, const char *topic, const L
 				(void) tk_delete_row(lfirst(row));
 		}
 	}
-}
-
-void
-tk_store_scratch_topic(const TkDefinition *d, const char *topic, Oid table)
-{
-	store_event(SHARE(d, topic, SCRATCH_TABLE), TK_LOSS_DROPPED, table, GetXLogInsertRecPtr());
 }
 
 /* Another table may have come and gone since the swap.  Its consumers may want to keep its rows. */

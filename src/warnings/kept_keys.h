@@ -53,10 +53,10 @@ extern bool tk_has_topic_of_original(const TkDefinition *d, Oid table);
 extern List *tk_find_kept_keys(const TkDefinition *d, Oid table, const char *topic);
 extern void tk_forget_kept_keys(const TkDefinition *d, Oid table, const char *topic, const List *seen);
 
-/* The table leaves this topic by a swap, and nobody needs the records there. */
-extern void tk_store_scratch_topic(const TkDefinition *d, const char *topic, Oid table);
-
-/* Returns such topics (String) that the options and events allow to be emptied.  A table may have one of them again. */
+/*
+ * Release 2.0 has asked that the first topic of a swap's new table be emptied.  Returns those topics (String) for which
+ * the options and events allow that.  A table may have one of them again.
+ */
 extern List *tk_list_scratch_topics(const TkDefinition *d);
 
 /*

@@ -11,6 +11,7 @@ MASKS = ["omit", "hash", {"truncate": 2}, {"truncate": 5}, {"replace": "***"}]
 STRICTEST_FIRST = ["omit", {"replace": "***"}, "hash", {"truncate": 2}, {"truncate": 5}]
 PERSONAL = ["email", "phone", "iban", "pin", "Home Address"]
 STRUCTURAL = ("v", "p", "bulk")  # no rule hides these
+BY_NAMES = r".*\.(name|z\w+)"  # no rule of a deny list matches these columns
 UNSENT = "unsent"  # The option exclude has the tables whose names begin so.
 
 
@@ -35,6 +36,10 @@ def count_shown(mask):
     return math.inf if mask == CLEAR else mask["truncate"] if name_mask(mask) == "truncate" else 0
 
 
+def choose_stricter(*masks):
+    return min(masks, key=[*STRICTEST_FIRST, CLEAR].index)
+
+
 @dataclass(eq=False)
 class Table:
     schema: str
@@ -45,8 +50,8 @@ class Table:
     parent: "Table | None" = None
     p: int = 0  # the value of this column in its rows
     masks: dict = field(default_factory=dict)  # its option
-    kept: set = field(default_factory=set)  # the names in that option whose masks DDL has taken from rules
-    has_had_children: bool = False
+    named: dict = field(default_factory=dict)  # the masks that hidden names give it; see rule_derived.py
+    is_fixed: bool = False  # no migration chooses it
     former_masks: dict = field(default_factory=dict)  # v -> the masks of all columns, before each migration
     is_member: bool = True
     is_listed: bool = False  # by add_table() or create_pipeline()
@@ -55,14 +60,8 @@ class Table:
     def sql(self):
         return f"{self.schema}.{identifier(self.name)}"
 
-    def copy_masks(self, other: "Table", masks: dict) -> None:
-        """The copy of a kept mask is a kept one."""
-        self.kept = self.kept | {name for name in other.kept if masks.get(name) != self.masks.get(name)}
-        self.masks = masks
-
-    def unmask(self, *names):
-        self.masks = {name: mask for name, mask in self.masks.items() if name not in names}
-        self.kept -= set(names)
+    def name_column(self, column):
+        return self.schema, self.name, column
 
 
 class Model:
@@ -72,6 +71,7 @@ class Model:
         self.sends_leaves = sends_leaves
         self.tables = []
         self.released = set()  # the marked values that have stood in an allowed column
+        self.kept_masks = {}  # by the names of schema, table and column
         self.kept = 0
 
     def list_children(self, table):
@@ -106,8 +106,19 @@ class Model:
         return next((rule for rule in self.own_rules + self.common_rules
                      if any(re.fullmatch(rule[0], name, re.IGNORECASE) for name in names)), (None, CLEAR))
 
+    def find_kept_mask(self, table, column):
+        sender = self.find_sender(table)
+        return choose_stricter(*(self.kept_masks.get(each.name_column(column), CLEAR)
+                                 for each in (sender, sender.parent) if each))
+
+    def list_kept(self, table):
+        return [column for column in table.columns if table.name_column(column) in self.kept_masks]
+
     def find_mask(self, table, column):
-        return self.find_own_mask(table, column) or self.find_rule(table, column)[1]
+        """A kept mask is the least that a column gets. A mask that only repeats it doesn't come before the rules."""
+        own, kept = self.find_own_mask(table, column), self.find_kept_mask(table, column)
+        pattern, ruled = self.find_rule(table, column)
+        return choose_stricter(kept, own if own and own != kept else ruled if pattern else table.named.get(column, CLEAR))
 
     def has_usable_key(self, table):
         return self.find_mask(table, table.key) in (CLEAR, "hash")
@@ -115,87 +126,58 @@ class Model:
     def is_allowed(self, table, column):
         return self.find_sender(table).is_member and self.find_mask(table, column) == CLEAR
 
+    def is_only_unlisted(self, table, column):
+        """Does nothing but the last rule of an allow list hide the column?"""
+        return not self.find_own_mask(table, column) and self.find_rule(table, column)[0] == ".*"
+
     @contextlib.contextmanager
     def keeping_hidden(self, tables, renamed=None, forgets_catch_all=False):
-        """A column that the enclosed change of names or parents would reveal gets its former mask as an option."""
-        before = [(table, column, self.find_mask(table, column)) for table in tables for column in table.columns
-                  if not forgets_catch_all or self.find_own_mask(table, column)
-                  or self.find_rule(table, column)[0] != ".*"]
+        """A column that the enclosed change of names or parents would reveal keeps its former mask.
+
+        A mask that was kept before goes with its table.
+        """
+        before = [(table, column, CLEAR if forgets_catch_all and self.is_only_unlisted(table, column)
+                   else self.find_mask(table, column), self.find_kept_mask(table, column))
+                  for table in tables for column in table.columns]
         yield
-        for table, old, mask in before:
-            self.keep_mask(table, (renamed or {}).get(old, old), mask)
-        for table in tables:
-            self.tighten_truncations(self.find_sender(table))
+        for table, old, mask, kept in before:
+            column = (renamed or {}).get(old, old)
+            if count_shown(self.find_mask(table, column)) > count_shown(mask):
+                self.keep_mask(table, column, mask)
+            elif column == old and choose_stricter(self.find_kept_mask(table, old), kept) != self.find_kept_mask(
+                    table, old):
+                self.keep_mask(table, column, kept)
+        self.tighten_kept_masks()
 
-    def tighten_truncations(self, table: Table) -> None:
-        """A rule that hides more than a kept mask wins, unless a user has chosen a mask for the column."""
-        family = [table, *filter(None, [table.parent]), *self.list_children(table)]
-        for column in table.columns if self.has_records(table) else []:
-            if not any(column in each.masks.keys() - each.kept for each in family):
-                self.keep_mask(table, column, self.find_rule(table, column)[1])
-
-    def keep_mask(self, table: Table, column: str, mask: object) -> None:
-        """Keeps the mask if the column would show more. A kept "truncate" in turn reveals nothing of a relative."""
-        if count_shown(self.find_mask(table, column)) <= count_shown(mask):
-            return
-        sender = self.find_sender(table)
-        relatives = [(each, self.find_mask(each, column)) for each in self.list_family(sender)[1:]
-                     if column in each.columns]
-        sender.masks[column] = mask
-        sender.kept.add(column)
+    def keep_mask(self, table, column, mask):
+        self.kept_masks[self.find_sender(table).name_column(column)] = mask
         self.kept += 1
-        for each, former in relatives:
-            self.keep_mask(each, column, former)
 
-    def is_covered(self, table, column):
-        """Does a rule hide at least as much as the column's own mask?"""
-        own, ruled = table.masks[column], self.find_rule(table, column)[1]
-        return (count_shown(ruled) <= count_shown(own) and (ruled != "hash" or own == "hash")
-                and (own != "omit" or ruled == "omit"))
+    def tighten_kept_masks(self):
+        """A kept mask becomes as strict as the mask that its column has."""
+        for table in self.list_sent():
+            for column in self.list_kept(table):
+                self.kept_masks[table.name_column(column)] = self.find_mask(table, column)
 
-    def rename_mask(self, table, old, new):
-        """Both names have the mask, unless it was only kept and a rule now takes its place."""
-        table.masks[new] = table.masks[old]
-        if old in table.kept and self.find_sender(table) is table:
-            table.kept.add(new)
-            if self.is_covered(table, new) and not table.has_had_children:
-                table.unmask(old, new)
+    def unmask(self, table, *columns):
+        for column in columns:
+            table.masks.pop(column, None)
+            self.kept_masks.pop(table.name_column(column), None)
 
     def replace_rules(self, rules):
-        """A kept mask gives way to a new rule that is at least as strict."""
-        before = [(table, name, self.find_rule(table, name)[1]) for table in self.tables for name in table.kept]
-        ruled = [(table, {name: self.find_rule(table, name)[1] for name in table.columns}) for table in self.tables]
         self.own_rules = rules
-        for table, name, former in before:
-            if (mask := self.find_rule(table, name)[1]) != former and self.is_covered(table, name):
-                table.masks[name] = mask
-        for table, former in ruled:
-            self.prefer_stricter_rules(table, former)
-
-    def prefer_stricter_rules(self, table: Table, former: dict) -> None:
-        """A new rule that hides more than a relative's kept mask wins. former: the rules' earlier masks by column."""
-        if self.find_sender(table) is not table or not self.has_records(table):
-            return
-        relatives = [*filter(None, [table.parent]), *self.list_children(table)]
-        for column in table.columns.keys() - table.masks.keys():
-            ruled = self.find_rule(table, column)[1]
-            if ruled != former.get(column) and not any(column in each.masks.keys() - each.kept for each in relatives):
-                self.keep_mask(table, column, ruled)
+        self.tighten_kept_masks()
 
     def detach(self, table):
         parent = table.parent
         with self.keeping_hidden([table, *(self.list_family(parent) if self.has_records(parent) else [])]):
             is_sent_with_root, table.parent = self.find_sender(table) is parent, None
             if self.has_records(parent):
-                parent.copy_masks(table, parent.masks | {
-                    column: mask for column, mask in table.masks.items()
-                    if column in parent.columns and not self.find_own_mask(parent, column)})
-            table.copy_masks(parent, table.masks | parent.masks if is_sent_with_root else parent.masks | table.masks)
+                parent.masks = parent.masks | {column: mask for column, mask in table.masks.items()
+                                               if column in parent.columns and not self.find_own_mask(parent, column)}
+            table.masks = table.masks | parent.masks if is_sent_with_root else parent.masks | table.masks
 
-    def move_kept_masks(self, part: Table) -> None:
-        """The kept masks of a table that was attached go to the table that has its topic."""
-        root = self.find_sender(part)
-        if root is not part:
-            moved = {name: self.find_mask(root, name) for name in part.kept & root.columns.keys() - root.masks.keys()}
-            root.masks, root.kept = root.masks | moved, root.kept | moved.keys()
-            part.unmask(*part.kept)
+    def move_kept_masks(self, part):
+        """The kept masks of a table that was attached have gone to the table that has its topic."""
+        for column in self.list_kept(part) if self.find_sender(part) is not part else []:
+            del self.kept_masks[part.name_column(column)]

@@ -10,7 +10,7 @@ from database import literal
 from features import HAS_RELAY
 from relay import RoundWithRelay
 from rounds import DATABASE, Round, administer
-from rule_model import UNSENT, choose_rules
+from rule_model import BY_NAMES, UNSENT, choose_rules
 from scenario import json_literal
 
 
@@ -53,7 +53,7 @@ class RoundWithRules(Round):
     def write_rules(self, writers):
         rules = [rule for writer in writers for rule in writer.model.own_rules] + self.rules
         # The scenarios share their names of columns, so one must not hide those of another.
-        rules += [(".*", "none")] * (rules[-1][0] != ".*")
+        rules += [(f"(?!{BY_NAMES}$).*", "none")] * (rules[-1][0] != ".*")
         return {"column_rules": [{"pattern": pattern, "mask": mask} for pattern, mask in rules]}
 
     def write_creation(self, scenarios):

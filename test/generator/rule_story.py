@@ -3,6 +3,7 @@ import contextlib
 import copy
 import re
 
+import rule_derived
 from database import identifier, literal
 from rule_model import CLEAR, MASKS, PERSONAL, UNSENT
 from rule_tables import Refused, Writer
@@ -71,7 +72,7 @@ def migrate_in_vain(writer):
 
 
 def migrate(writer):
-    roots = [table for table in writer.model.tables if not table.parent]
+    roots = [table for table in writer.model.tables if not table.parent and not table.is_fixed]
     table = writer.random.choice(roots[:1] * 3 + roots)
     weights = weigh_migrations(writer, table)
     migration, = writer.random.choices(list(weights), list(weights.values()))
@@ -87,17 +88,19 @@ def migrate(writer):
 
 def weigh_migrations(writer, table):
     model = writer.model
-    children, has_room = model.list_children(table), len(model.tables) < 5
+    children, has_room = model.list_children(table), sum(not each.is_fixed for each in model.tables) < 5
+    has_masks = bool(table.masks or model.list_kept(table))
     return {
         add_column: 2, add_column_default: 1, drop_column: len(writer.list_ordinary(table)) > 3, rename_column: 4,
         exchange_columns: 1, replace_column: 2, copy_values: 0.5, retype: 0.7, rename_table: 1.5, set_schema: 0.7,
         rename_schema: 0.7, back_up: 2 * has_room, add_table: 0.5 * has_room,
-        swap: 4 * (not children and (writer.round.follows_name or not table.masks)),
+        swap: 4 * (not children and (writer.round.follows_name or not has_masks)),
         add_part: has_room and bool(children), attach: 3 * (has_room and bool(children)),
         detach: 5 * (len(children) > table.is_partitioned), rename_part: bool(children),
         add_rule: 1.5, remove_rule: 4 * bool(model.own_rules), set_mask: 0.5 * (not children and not table.masks),
-        unmask: 2 * (not children and bool(table.masks.keys() & table.columns)),
-        remove_masks: any(each.masks for each in model.list_family(table)), resync: 0.5, dead_letter: 0.5}
+        unmask: 2 * (not children and bool(table.masks.keys() & table.columns or model.list_kept(table))),
+        remove_masks: any(each.masks or model.list_kept(each) for each in model.list_family(table)), resync: 0.5,
+        dead_letter: 0.5} | rule_derived.weigh_migrations(writer)
 
 
 #
@@ -157,7 +160,7 @@ def rename_column(writer, table, old=None, new=None):
             each.columns[new] = each.columns.pop(old)
             each.key = new if each.key == old else each.key
             if old in each.masks:
-                writer.model.rename_mask(each, old, new)
+                each.masks[new] = each.masks[old]
 
 
 def exchange_columns(writer, table):
@@ -249,7 +252,7 @@ def swap(writer, table):
     model, name, follows = writer.model, table.name, writer.round.follows_name
     masks = dict(table.masks)
     is_sent_early = writer.round.takes_new_tables and writer.random.random() < 0.4
-    new = back_up(writer, table, writer.new_name("new" if is_sent_early else UNSENT))
+    new = back_up(writer, table, writer.new_name("next" if is_sent_early else UNSENT))
     model.tables.remove(new)
     model.tables[model.tables.index(table)] = new
     with transaction(writer):
@@ -260,7 +263,7 @@ def swap(writer, table):
             writer.run(f"DROP TABLE {table.sql}")
         writer.run(f"ALTER TABLE {new.sql} RENAME TO {name}")
         with model.keeping_hidden([new], forgets_catch_all=True):
-            new.name, new.is_member, new.masks, new.kept = name, True, masks, table.kept & masks.keys()
+            new.name, new.is_member, new.masks = name, True, masks
         if not follows:
             writer.join(new)
 
@@ -277,11 +280,10 @@ def design_part(writer, table, *stems):
 
 def add_part(writer, table):
     part = design_part(writer, table, "part", "part", "open")
-    part.parent, table.has_had_children = table, True
+    part.parent = table
     writer.run(f"CREATE TABLE {part.sql} " + (
         f"PARTITION OF {table.sql} FOR VALUES IN ({part.p})" if table.is_partitioned else
         f"(PRIMARY KEY ({list_names([table.key, 'p'])})) INHERITS ({table.sql})"))
-    writer.model.prefer_stricter_rules(part, {})
     writer.adopt(part)
 
 
@@ -349,24 +351,28 @@ def remove_rule(writer, table):
 
 
 def set_mask(writer, table):
-    table.masks = {choose_column(writer, table): writer.random.choice(MASKS)}
+    column, mask = choose_column(writer, table), writer.random.choice(MASKS)
+    if writer.model.find_kept_mask(table, column) != mask:
+        writer.model.unmask(table, column)
+    table.masks = {column: mask}
     writer.call("set_table", table, {"mask": table.masks})
 
 
 def unmask(writer, table):
     """The hint of the warning kept_hidden has this call."""
-    column = writer.random.choice([name for name in table.columns if name in table.masks])
+    column = writer.random.choice([name for name in table.columns if name in table.masks
+                                   or name in writer.model.list_kept(table)])
     writer.insert_and_delete(table)
     writer.run(f"SELECT kafka.unmask('$pipeline', {literal(table.sql)}, ARRAY[{literal(column)}])")
-    table.unmask(column)
+    writer.model.unmask(table, column)
 
 
 def remove_masks(writer, table):
     writer.insert_and_delete(writer.list_leaves(table)[0])
     for each in writer.model.list_family(table):
-        if each.masks:
+        if columns := [*each.masks, *writer.model.list_kept(each)]:
             writer.call("set_table", each, {"mask": None})
-            each.unmask(*each.masks)
+            writer.model.unmask(each, *columns)
 
 
 def resync(writer, table):

@@ -57,6 +57,11 @@ CREATE FUNCTION kafka.relay_keep_masks(pipeline_id integer, root regclass, masks
 AS 'MODULE_PATHNAME', 'tk_relay_keep_masks' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_keep_masks(integer, regclass, jsonb) IS 'internal: marks masks as kept ones';
 
+CREATE FUNCTION kafka.relay_follow_excluded(old_schema name, old_name name, schema name, name name) RETURNS void
+AS 'MODULE_PATHNAME', 'tk_relay_follow_excluded' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.relay_follow_excluded(name, name, name, name) IS
+'internal: notes that an excluded table of the source has got another name';
+
 CREATE FUNCTION kafka.relay_inherit_names(pipeline name) RETURNS void
 AS 'MODULE_PATHNAME', 'tk_relay_inherit_names' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_inherit_names(name) IS 'internal: restores the hidden names of a lost relay';

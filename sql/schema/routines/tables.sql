@@ -19,6 +19,23 @@ CREATE FUNCTION kafka.unmask(pipeline name, "table" regclass, columns text[]) RE
 AS 'MODULE_PATHNAME', 'tk_unmask' LANGUAGE C;
 COMMENT ON FUNCTION kafka.unmask(name, regclass, text[]) IS 'reveals columns that a mask or their names hide';
 
+CREATE FUNCTION kafka.rank_mask(mask jsonb) RETURNS bigint
+AS 'MODULE_PATHNAME', 'tk_rank_mask' LANGUAGE C IMMUTABLE PARALLEL SAFE;
+COMMENT ON FUNCTION kafka.rank_mask(jsonb) IS 'internal: a number that is higher the more a mask reveals';
+
+CREATE FUNCTION kafka.looks_secret("table" name, "column" name, category "char") RETURNS boolean
+AS 'MODULE_PATHNAME', 'tk_guess_secret' LANGUAGE C STRICT IMMUTABLE PARALLEL SAFE;
+COMMENT ON FUNCTION kafka.looks_secret(name, name, "char") IS 'internal: the guess of the option omit_secrets';
+
+CREATE FUNCTION kafka.list_kept_masks(pipeline name, "table" regclass) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(jsonb_object_agg("column", mask), '{}')
+	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON attrelid = c.oid
+		JOIN kafka.hidden_name h ON (h.pipeline, "column", h."table") = ($1, attname, nspname || '.' || relname)
+	WHERE c.oid = $2 AND kind = 'k'
+$$;
+COMMENT ON FUNCTION kafka.list_kept_masks(name, regclass) IS 'internal: the masks that a table keeps, by column';
+
 CREATE FUNCTION kafka.published(OUT pipeline_id integer, OUT "table" regclass, OUT topic text, OUT key text[],
 	OUT columns text[], OUT filter pg_node_tree, OUT operations text[])
 RETURNS SETOF record
@@ -35,8 +52,10 @@ SELECT p.name AS pipeline, t."table", t.topic, t.key, t.columns, pg_catalog.pg_g
 	t.operations,
 	(SELECT pg_catalog.jsonb_object_agg(m.key, m.value)
 	 FROM (SELECT t."table" UNION SELECT a.relid FROM pg_catalog.pg_partition_ancestors(t."table") a) f("table")
-		JOIN kafka.pipeline_table o ON o.pipeline_id = p.pipeline_id AND o."table" = f."table"
-		CROSS JOIN pg_catalog.jsonb_each(o.options -> 'mask') m) AS mask
+		LEFT JOIN kafka.pipeline_table o ON o.pipeline_id = p.pipeline_id AND o."table" = f."table"
+		CROSS JOIN pg_catalog.jsonb_each(coalesce(o.options -> 'mask', '{}') || CASE
+			WHEN p.name IN (SELECT pipeline FROM kafka.hidden_name WHERE kind = 'k')
+			THEN kafka.list_kept_masks(p.name, f."table") ELSE '{}' END) m) AS mask
 FROM kafka.pipeline p
 	JOIN kafka.published() t USING (pipeline_id)
 WHERE pg_catalog.pg_has_role(p.owner, 'USAGE') OR pg_catalog.pg_has_role('pg_monitor', 'USAGE');

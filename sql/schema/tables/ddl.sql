@@ -13,7 +13,7 @@ CREATE TABLE kafka.vacated_name (
 	had_rows boolean NOT NULL,
 	since timestamptz NOT NULL DEFAULT pg_catalog.clock_timestamp(),
 	numbers text[],					-- the attnum of each column
-	kept_hidden jsonb,				-- as in kafka.pipeline_table
+	kept_hidden jsonb,				-- the columns with kept masks, each with whether a warning names it
 	needs_include boolean NOT NULL DEFAULT false	-- a change of the option include has given the name up
 );
 CREATE INDEX ON kafka.vacated_name (pipeline_id, schema, name);
@@ -27,15 +27,29 @@ SELECT pipeline_id, schema, name, 0::pg_catalog.oid, options, columns, '{}', had
 FROM kafka.vacated_name WHERE options ?| '{mask,columns,where}'
 AND pipeline_id IN (SELECT pipeline_id FROM kafka.pipeline WHERE NOT dropping)$$);
 
--- The tables from which partitions were detached (src/publishing/detached.c)
+-- The tables whose rows another table has: the former root of a detached partition, or a table that a pipeline excludes
+-- or filters, and from which the other one was renamed or derived (src/publishing/detached.c)
 CREATE TABLE kafka.detached_partition (
 	schema name NOT NULL,
 	"table" name NOT NULL,
-	root text COLLATE "C" NOT NULL			-- schema.table, without quotes
+	root text COLLATE "C" NOT NULL,			-- schema.table, without quotes
+	is_derived boolean,				-- NULL = the table was a partition
+	filtered_by name				-- the pipeline that has filtered the rows of "root"
 );
 CREATE INDEX ON kafka.detached_partition (schema, "table");
 ALTER TABLE kafka.detached_partition REPLICA IDENTITY FULL;
 SELECT pg_catalog.pg_extension_config_dump('kafka.detached_partition', '');
+
+-- The excluded tables that the catalog lacks: dropped or renamed ones, and those of a relay's source
+CREATE TABLE kafka.excluded_table (
+	schema name NOT NULL,
+	"table" name NOT NULL,
+	columns text[] NOT NULL,
+	source_oid oid,
+	seen_at timestamptz NOT NULL
+);
+CREATE INDEX ON kafka.excluded_table ("table");
+ALTER TABLE kafka.excluded_table REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
 
 -- The names that columns have in a topic of Avro or Protobuf. Decoding reads this table as a catalog, so no value may be
 -- TOASTed.
@@ -99,8 +113,11 @@ CREATE TABLE kafka.hidden_name (
 	pipeline name NOT NULL,
 	"column" name NOT NULL,
 	"table" text COLLATE "C" NOT NULL,		-- schema.table, without quotes; '' = each table without a row
-	mask jsonb					-- NULL = the column is sent in clear
+	mask jsonb,					-- NULL = the column is sent in clear
+	kind "char",					-- k = a kept mask; o = an original; g = one that omit_secrets has guessed
+	columns integer[]				-- of an original, whose "table" is the stem of its name: digests
 ) WITH (user_catalog_table = true);
 CREATE INDEX ON kafka.hidden_name (pipeline, "column", "table");
-ALTER TABLE kafka.hidden_name REPLICA IDENTITY FULL, ALTER "table" SET STORAGE PLAIN, ALTER mask SET STORAGE MAIN;
+ALTER TABLE kafka.hidden_name REPLICA IDENTITY FULL, ALTER "table" SET STORAGE PLAIN, ALTER mask SET STORAGE MAIN,
+	ALTER columns SET STORAGE PLAIN;
 SELECT pg_catalog.pg_extension_config_dump('kafka.hidden_name', '');

@@ -32,7 +32,7 @@ CREATE TABLE kafka.pipeline_table (
 	options jsonb NOT NULL DEFAULT '{}',
 	dropped_at pg_lsn,				-- the table was dropped, but its WAL up to here may not be sent yet
 	named boolean,					-- "tables" or add_table() has named it; NULL in rows from before version 1.3
-	kept_hidden jsonb,				-- the masks that DDL has taken from rules, each with whether a warning names it
+	kept_hidden jsonb,				-- from a release before 3.0, until src/masks/kept_masks.c has taken it over
 	PRIMARY KEY (pipeline_id, "table")
 ) WITH (user_catalog_table = true);
 ALTER TABLE kafka.pipeline_table ALTER options SET STORAGE MAIN;

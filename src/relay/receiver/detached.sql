@@ -36,7 +36,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 				WHERE source_oid = (t.description #>> '{detached, from}')::oid)
 		WHERE own.pipeline_id = id AND own."table" = t."table" AND CASE key
 			WHEN 'mask' THEN NOT coalesce(root.options -> key, '{}')
-				@> (value - ARRAY(SELECT jsonb_object_keys(own.kept_hidden)))
+				@> (value - ARRAY(SELECT jsonb_object_keys(kafka.list_kept_masks(name, t."table"))
+					FROM kafka.pipeline WHERE pipeline_id = id))
 			ELSE value <> coalesce(root.options -> key, 'null') END)
 $$;
 COMMENT ON FUNCTION kafka.relay_has_own_options(integer, kafka.relay_table) IS

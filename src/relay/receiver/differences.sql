@@ -38,7 +38,7 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 	UNION ALL
 	SELECT 'mask', NULL, jsonb_build_object(h.name, h.mask), format('did not hide column "%s" in this way', h.name)
 	FROM kafka.pipeline_table o, jsonb_to_recordset(own -> 'hidden') h (number integer, name text, mask jsonb)
-	WHERE o.pipeline_id = p.pipeline_id AND o."table" = root AND (o.kept_hidden ? h.name) IS NOT TRUE
+	WHERE o.pipeline_id = p.pipeline_id AND o."table" = root AND NOT kafka.list_kept_masks(p.name, root) ? h.name
 		AND (o.options -> 'mask' ? h.name OR o.options #> '{columns, except}' ? h.name
 			OR h.name = ANY (regexp_split_to_array(o.options #>> '{columns, except}', ' *, *')))
 		AND NOT EXISTS (SELECT FROM jsonb_to_recordset(lost -> 'hidden') l (number integer, name text, mask jsonb)
@@ -135,10 +135,10 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp S
 		LATERAL (SELECT EXISTS (
 			SELECT FROM jsonb_to_recordset(own -> 'hidden') h (number integer, name text, mask jsonb)
 				JOIN kafka.relay_list_lost(p.name, 'copy') c ON c.is_current AND c.note -> 'oid' = own -> 'oid'
-			WHERE h.number <= (c.note -> 'last_column')::integer AND kafka.relay_rank_mask((
+			WHERE h.number <= (c.note -> 'last_column')::integer AND kafka.rank_mask((
 				SELECT l.mask FROM jsonb_to_recordset(lost -> 'hidden') l (number integer, name text, mask jsonb)
-				WHERE l.name = h.name OR l.number = h.number ORDER BY kafka.relay_rank_mask(l.mask) LIMIT 1))
-				> greatest(kafka.relay_rank_mask(h.mask), 0))) m (hides_more),
+				WHERE l.name = h.name OR l.number = h.number ORDER BY kafka.rank_mask(l.mask) LIMIT 1))
+				> greatest(kafka.rank_mask(h.mask), 0))) m (hides_more),
 		LATERAL (VALUES
 			('late_mask', 'fewer masks', hides_more), ('rewritten', 'fewer masks', hides_more),
 			('redefined', 'another key', changed <> '{}' AND coalesce(lost #> '{forms, key}' <> own #> '{forms, key}',

@@ -43,28 +43,19 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog,
 $$;
 COMMENT ON FUNCTION kafka.relay_pair_tables(kafka.pipeline) IS 'internal: the lost tables that sent tables continue';
 
--- Returns a number that is higher the more a mask reveals.  The order is omit, replace, hash, truncate by its length,
--- and no mask.
-CREATE FUNCTION kafka.relay_rank_mask(mask jsonb) RETURNS numeric
-LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT CASE WHEN mask ? 'omit' THEN -3 WHEN mask ? 'replace' THEN -2 WHEN mask ? 'hash' THEN -1
-		ELSE coalesce((mask -> 'truncate')::numeric, 'Infinity') END
-$$;
-COMMENT ON FUNCTION kafka.relay_rank_mask(jsonb) IS 'internal: how much a mask shows';
-
 -- Returns for each table the masks that the heir must add, so that it reveals no more than the lost pipeline did.  A
 -- column is found by its name, or within the same table by its attnum, because it may have been renamed.  If the notes
 -- have several masks for a column, the strictest one counts.  A hidden name doesn't make up for a table's own mask,
 -- which also comes before the rules.
 CREATE FUNCTION kafka.relay_list_lost_masks(p kafka.pipeline, OUT root regclass, OUT masks jsonb) RETURNS SETOF record
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
-	SELECT root, jsonb_object_agg(c.name, h.mask ORDER BY kafka.relay_rank_mask(h.mask) DESC)
+	SELECT root, jsonb_object_agg(c.name, h.mask ORDER BY kafka.rank_mask(h.mask) DESC)
 	FROM kafka.relay_pair_tables(p) pair JOIN kafka.relay_table t ON "table" = root,
 		jsonb_to_recordset(pair.lost -> 'hidden') h (number integer, name text, mask jsonb, "by" text),
 		jsonb_to_recordset(t.description -> 'columns') c (number integer, name text)
 	WHERE (c.name = h.name OR (c.number, own -> 'oid') = (h.number, pair.lost -> 'oid'))
-		AND kafka.relay_rank_mask(h.mask)
-		< kafka.relay_rank_mask((SELECT o -> 'mask' FROM jsonb_array_elements(own -> 'hidden') o
+		AND kafka.rank_mask(h.mask)
+		< kafka.rank_mask((SELECT o -> 'mask' FROM jsonb_array_elements(own -> 'hidden') o
 			WHERE o ->> 'name' = c.name AND (h.by IS NOT NULL OR NOT o @> '{"by": "hidden_name"}')))
 	GROUP BY root
 $$;
@@ -101,7 +92,7 @@ BEGIN
 		END;
 	END LOOP;
 	PERFORM kafka.relay_keep_masks(p.pipeline_id, "table",
-		jsonb_object_agg(n.name, h.mask ORDER BY kafka.relay_rank_mask(h.mask) DESC))
+		jsonb_object_agg(n.name, h.mask ORDER BY kafka.rank_mask(h.mask) DESC))
 	FROM kafka.relay_list_lost(p.name, 'copy') JOIN kafka.relay_table ON source_oid = id
 		CROSS JOIN jsonb_to_recordset(note -> 'hidden') h (number integer, name text, mask jsonb)
 		LEFT JOIN LATERAL jsonb_to_recordset(description -> 'columns') c (number integer, name text) USING (number)
@@ -109,7 +100,7 @@ BEGIN
 	WHERE is_current AND n.name IS NOT NULL
 	GROUP BY "table";
 	PERFORM kafka.relay_keep_masks(p.pipeline_id, copy,
-		jsonb_object_agg(h.name, h.mask ORDER BY kafka.relay_rank_mask(h.mask) DESC))
+		jsonb_object_agg(h.name, h.mask ORDER BY kafka.rank_mask(h.mask) DESC))
 	FROM kafka.relay_list_roots(p.pipeline_id) JOIN kafka.relay_table ON "table" = copy
 		JOIN kafka.relay_list_lost(p.name, 'copy') c ON c.id = source_oid AND c.is_current AND c.note ? 'attached'
 		JOIN kafka.relay_list_lost(p.name, 'table') r ON r.note -> 'oid' = c.note -> 'root' AND r.is_current,

@@ -32,9 +32,9 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT unnest('{
 		add_fields, add_headers, bare_key, bigints, binaries, column_defaults, column_rules, column_types,
 		confluent_decimal, context_headers, conventions, decimals, default_key, deletes, envelope, event_type_header,
-		format, generated_columns, hstores, intervals, json, key, key_format, key_schemas, metadata_headers, operations,
-		outbox, partition_by, rename, route, scalars, schema_names, schemas, snapshot_metadata, source_name,
-		subject_strategy, time_precision, times, toast, tombstones, topic_prefix, transaction_metadata,
+		format, generated_columns, hstores, intervals, json, key, key_format, key_schemas, metadata_headers,
+		omit_secrets, operations, outbox, partition_by, rename, route, scalars, schema_names, schemas, snapshot_metadata,
+		source_name, subject_strategy, time_precision, times, toast, tombstones, topic_prefix, transaction_metadata,
 		unknown_types}'::text[]), 1
 	UNION ALL
 	SELECT unnest('{changed_header, children, messages, partitions, skip_unchanged, table_rules, topic_delimiter,
@@ -74,7 +74,7 @@ COMMENT ON FUNCTION kafka.relay_digest_mask_key(kafka.pipeline) IS 'internal: a 
 CREATE FUNCTION kafka.relay_note_rules(options jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT jsonb_build_object('include', options -> 'include', 'exclude', options -> 'exclude',
-		'column_rules', options -> 'column_rules', 'table_rules', (
+		'column_rules', options -> 'column_rules', 'omit_secrets', options -> 'omit_secrets', 'table_rules', (
 			SELECT jsonb_agg(jsonb_set_lax(rule, '{options, where}', to_jsonb(md5(rule #>> '{options, where}')),
 				false, 'return_target') ORDER BY place)
 			FROM jsonb_path_query(options, '$.table_rules[*]') WITH ORDINALITY r (rule, place)))
@@ -192,14 +192,16 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 			WHEN root IS NULL OR NOT kafka.relay_has_own_options(p.pipeline_id, t)
 			THEN t.description #> '{detached, after}' END,
 		'cancelled', nullif(s.cancelled, false),
-		'held_back', nullif(root IS NULL AND (t.description ? 'bound' OR copy IN (
+		'held_back', nullif(root IS NULL AND (t.description ? 'bound' OR EXISTS (SELECT FROM kafka.detached_partition
+			WHERE (schema, "table") = (t.description ->> 'schema', t.description ->> 'name') AND is_derived) OR copy IN (
 			SELECT "table" FROM kafka.pipeline_table
 			WHERE pipeline_id = p.pipeline_id AND dropped_at = '0/0' AND options ?| '{columns, where}')), false),
 		'hidden', CASE WHEN root IS NULL AND NOT t.description ? 'bound' THEN (
 			SELECT jsonb_agg(jsonb_build_object('number', number, 'name', key, 'mask', value) ORDER BY key)
-			FROM kafka.pipeline_table o CROSS JOIN jsonb_each(nullif(o.options -> 'mask', 'null'))
-				LEFT JOIN jsonb_to_recordset(t.description -> 'columns') c (number integer, name text) ON name = key
-			WHERE o.pipeline_id = p.pipeline_id AND o."table" = copy AND o.dropped_at = '0/0') END,
+			FROM jsonb_each(coalesce((SELECT nullif(o.options -> 'mask', 'null') FROM kafka.pipeline_table o
+					WHERE o.pipeline_id = p.pipeline_id AND o."table" = copy AND o.dropped_at = '0/0'), '{}')
+					|| kafka.list_kept_masks(p.name, copy))
+				LEFT JOIN jsonb_to_recordset(t.description -> 'columns') c (number integer, name text) ON name = key) END,
 		'doubted', nullif(t.doubt IS NOT NULL AND t.doubt_kind > 'refill'
 			AND (t.filled OR t.lost OR t.difference = kafka.relay_difference('changes')), false),
 		'compared', c.trust,

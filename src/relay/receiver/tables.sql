@@ -105,6 +105,7 @@ DECLARE
 	parents regclass[] := CASE WHEN forbids_keys THEN '{}' ELSE kafka.relay_list_parents(received) END;
 BEGIN
 	PERFORM kafka.relay_free_name(received ->> 'schema', received ->> 'name', NULL);
+	PERFORM kafka.relay_keep_excluded(received);
 	EXECUTE format('CREATE %s TABLE %s %s %s',
 		CASE WHEN received -> 'logged' = 'false' AND NOT received ? 'partitioning' THEN 'UNLOGGED' END, name,
 		CASE WHEN received ? 'bound' AND parents <> '{}'

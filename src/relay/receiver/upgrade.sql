@@ -131,10 +131,10 @@ DECLARE
 	t record;
 BEGIN
 	FOR t IN
-		SELECT pipeline, "table", jsonb_object_agg("column", n.mask ORDER BY kafka.relay_rank_mask(n.mask) DESC) AS masks
+		SELECT pipeline, "table", jsonb_object_agg("column", n.mask ORDER BY kafka.rank_mask(n.mask) DESC) AS masks
 		FROM jsonb_to_recordset(needed) n (pipeline name, "table" regclass, "column" name, mask jsonb)
 			JOIN kafka.published_masks() m USING (pipeline, "table", "column")
-		WHERE m.sent_as <> 'omit' AND kafka.relay_rank_mask(n.mask) < kafka.relay_rank_mask(m.mask)
+		WHERE m.sent_as <> 'omit' AND kafka.rank_mask(n.mask) < kafka.rank_mask(m.mask)
 		GROUP BY 1, 2
 	LOOP
 		-- The masks are kept ones first, so that set_table() takes none for a late one.  It replaces weaker masks.

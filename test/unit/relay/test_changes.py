@@ -81,8 +81,8 @@ class ExcludesTest(unittest.TestCase):
 class GuardsTest(unittest.TestCase):
     def setUp(self):
         self.before = State({"column_rules": make_rules((".*", "omit")), "exclude": "a|b"}, {
-            "t": Table("topic", ["id"], None, {"card": Column("omit", "omit", ".*"),
-                                               "name": Column("truncate", {"truncate": 2})})})
+            "t": Table("topic", ["id"], None, {"card": Column("omit", "omit", ".*", -3),
+                                               "name": Column("truncate", {"truncate": 2}, None, 2)})})
         self.after = copy.deepcopy(self.before)
         self.columns = self.after.tables["t"].columns
 
@@ -102,15 +102,22 @@ class GuardsTest(unittest.TestCase):
 
     def test_a_used_rule_may_only_grow(self) -> None:
         self.before.options["column_rules"] = make_rules((".*[.](card|iban)", "omit"))
-        self.before.tables["t"].columns["card"] = Column("omit", "omit", ".*[.](card|iban)")
+        self.before.tables["t"].columns["card"] = Column("omit", "omit", ".*[.](card|iban)", -3)
         for pattern, count in (".*[.]card", 1), (".*[.](iban|pin|card)", 0), (".*[.]card|.*[.]iban", 0):
             self.after.options["column_rules"] = make_rules((pattern, "omit"))
             self.assertEqual(len(self.list_objections()), count, pattern)
 
     def test_only_a_weaker_mask_reveals(self):
         for length, count in (1, 0), (3, 1):
-            self.columns["name"] = Column("truncate", {"truncate": length})
+            self.columns["name"] = Column("truncate", {"truncate": length}, None, length)
             self.assertEqual(len(self.list_objections()), count)
+
+    def test_the_guess_of_secrets_is_like_a_rule(self):
+        self.after.options["omit_secrets"] = True
+        self.assertEqual(self.list_objections(), [])
+        self.before, self.after = self.after, self.before
+        self.assertEqual(self.list_objections(),
+                         ['"omit_secrets" no longer hides later columns that look like secrets'])
 
     def test_exclude_may_only_grow(self):
         self.after.options["exclude"] = ["c", "b"]
@@ -132,7 +139,7 @@ class GuardsTest(unittest.TestCase):
             self.assertEqual([expected in text for text in self.list_objections()], [True] if expected else [])
 
     def test_a_late_mask_names_the_values_that_the_topic_keeps(self):
-        self.columns["name"] = Column("hash")
+        self.columns["name"] = Column("hash", exposure=-1)
         self.assertEqual(list(warn_of_late_masks("p", self.before, self.after)), [])
         self.before.written_topics = {"topic": 1}
         warning, = warn_of_late_masks("p", self.before, self.after)
@@ -161,7 +168,7 @@ class GuardsTest(unittest.TestCase):
         sent = self.before.tables
         sent["t"].filter = "(id > 0)"
         self.assertEqual(list(object_to_joining(sent, "p", sent, [])), [])
-        self.columns["name"] = Column("hash")
+        self.columns["name"] = Column("hash", exposure=-1)
         del self.columns["card"]
         joining = self.after.tables | {"secrets": Table(None, None, None), "other": Table(None, None, None)}
         self.assertEqual([each.text for each in object_to_joining(joining, "p", sent, ["secrets"])], [

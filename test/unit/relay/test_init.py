@@ -16,7 +16,7 @@ from test_schema import SCHEMA
 from kafka_relay.commands import CommandLine
 from kafka_relay.connector import convert_connector
 from kafka_relay.draft import Draft
-from kafka_relay.guesses import looks_secret, propose_mask
+from kafka_relay.guesses import propose_mask
 from kafka_relay.init import find_connector_login
 from kafka_relay.inventory import Source, Table, format_url, parse_url
 from kafka_relay.problems import BadUsage, Problem
@@ -29,7 +29,7 @@ EXAMPLES = Path(__file__).parents[3] / "examples"
 
 def make_table(name, columns, schema="public", key=("id",)):
     return Table(schema, name, f"{schema}.{name}", "r", False, None, True, list(key), None, False,
-                 dict.fromkeys(columns, "S"), [])
+                 dict.fromkeys(columns, "S"), [], secrets=[name for name in columns if re.search("password|token", name)])
 
 
 def make_typed(name, types, key=("id",), **facts):
@@ -46,27 +46,6 @@ def uncomment(text):
 
 
 class GuessesTest(unittest.TestCase):
-    def test_secrets(self):
-        for name in ("password", "passwordHash", "encrypted_password", "API key", "apikey", "reset_password_token",
-                     "client_secret", "otp_secret_enc", "session_data", "PWD", "recovery_codes", "private_key_pem"):
-            with self.subTest(name):
-                self.assertTrue(looks_secret("a", name, "S"))
-        self.assertTrue(looks_secret("a", "pin", "N"))
-
-    def test_the_name_of_a_table_counts(self):
-        for table, name, is_secret in (("sessions", "data", True), ("events", "data", False),
-                                       ("authtoken_token", "key", True), ("variable", "key", False),
-                                       ("variable", "val", True), ("worker_locks", "token", False)):
-            with self.subTest(f"{table}.{name}"):
-                self.assertEqual(looks_secret(table, name, "S"), is_secret)
-
-    def test_no_secrets(self):
-        for name, category in (("token_id", "S"), ("password_changed_at", "S"), ("secret", "B"), ("token", "N"),
-                               ("next_page_token", "S"), ("secretary", "S"), ("key", "S"), ("public_key", "S"),
-                               ("idempotency_key", "S"), ("has_password", "S"), ("spin", "N"), ("名前", "S")):
-            with self.subTest(name):
-                self.assertFalse(looks_secret("a", name, category))
-
     def test_personal_columns(self):
         for table, name, category, mask in (
                 ("a", "billingEmail", "S", "hash"), ("a", "last_login_ip", "I", "hash"), ("a", "surname", "S", "omit"),

@@ -18,7 +18,7 @@ def refuse(objections, of_command=(), of_file=None):
 
 
 def make_state(topic="t", key="id", where=None, length=1, form=1, of_table=None, **options):
-    table = Table(topic, [key], where, {"card": Column("truncate", {"truncate": length})})
+    table = Table(topic, [key], where, {"card": Column("truncate", {"truncate": length}, None, length)})
     return State(options, {"t": table}, {"t": of_table or {}}, keys={"t": Keys(form, 1)}, written_topics={topic: 2})
 
 
