@@ -1,6 +1,6 @@
 /*
  * scratch_topics.c
- *	  Empties the topic that the new table of a swap has left.
+ *	  Empties the topic that the new table of a swap has left under release 2.0, which sent scratch tables.
  *
  *	CREATE TABLE orders_new (LIKE orders INCLUDING ALL);	-- it matches the option include
  *	INSERT INTO orders_new TABLE orders;
@@ -8,7 +8,7 @@
  *	ALTER TABLE orders_new RENAME TO orders;
  *
  * The compacted topic of orders_new gets no further record, and would keep each row for ever, whatever is erased or
- * masked later.  So the swap stores a request (warnings/kept_keys.c), and the repairer has the worker send a tombstone
+ * masked later.  So 2.0 stored a request (warnings/kept_keys.c), and the repairer has the worker send a tombstone
  * for each key whose last record is provably the pipeline's (protected_keys.c).  That needs no ACL beyond a repair's.
  *
  * A later table may get the topic at any time.  The catalog is asked after the topic was read, so no record up to there

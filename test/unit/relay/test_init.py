@@ -28,8 +28,10 @@ EXAMPLES = Path(__file__).parents[3] / "examples"
 
 
 def make_table(name, columns, schema="public", key=("id",)):
+    """The extension guesses a real table's secrets, and sql/name_reach.sql tests that guess."""
+    secrets = [column for column in columns if re.search("(?i)password|token|^pin$", column)]
     return Table(schema, name, f"{schema}.{name}", "r", False, None, True, list(key), None, False,
-                 dict.fromkeys(columns, "S"), [], secrets=[name for name in columns if re.search("password|token", name)])
+                 dict.fromkeys(columns, "S"), [], secrets=secrets)
 
 
 def make_typed(name, types, key=("id",), **facts):
@@ -139,7 +141,7 @@ class DraftTest(unittest.TestCase):
             with self.subTest(name):
                 recipe = yaml.safe_load(path.read_text())
                 settings = self.read(write([make_typed("a", {"id": "int4"})], sink=name))
-                self.assertEqual(settings.pipelines[0].given, {"transactional_id_prefix": "relay"}
+                self.assertEqual(settings.pipelines[0].given, {"transactional_id_prefix": "relay", "omit_secrets": True}
                                  | recipe.get("pipelines", {"shop": {}})["shop"])
                 self.assertEqual(set(settings.kafka), set(recipe["kafka"]))
                 self.assertIn(name, CommandLine().commands.choices["init"].format_help())
