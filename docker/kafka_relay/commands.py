@@ -128,6 +128,8 @@ class CommandLine:
                             help="the configuration of a Debezium connector from which the pipeline takes over")
         parser.add_argument("--sink", metavar="NAME", type=parse_name,
                             help="suit the file to jdbc, clickhouse, flink_json, flink_avro or spark")
+        parser.add_argument("-c", dest="settings", metavar="NAME=VALUE", action="append", default=[],
+                            help="a setting of the temporary server that guesses the secrets")
 
         parser = self.add("validate", "validate:validate_file", "check a file without the source, Kafka or secrets",
                           "A value whose variable or file is absent isn't checked, and is listed.",

@@ -62,11 +62,11 @@ def find_connector_login(connector: str) -> dict[str, str]:
     return login
 
 
-def guess_secrets(tables: list[Table]) -> None:
-    """The extension guesses, as it does for the option omit_secrets. The source lacks it, so a temporary server does."""
+def guess_secrets(tables: list[Table], settings: list[str]) -> None:
+    """Asks the extension, as the option omit_secrets does. The source lacks it, so a temporary server answers."""
     columns = [(number, table.name, *column) for number, table in enumerate(tables) for column in table.columns.items()]
     if columns:
-        with open_scratch_session([]) as session:
+        with open_scratch_session([word for setting in settings for word in ("-c", setting)]) as session:
             for number, column in session.run(LIST_SECRETS, *map(list, zip(*columns, strict=True))):
                 tables[number].secrets.append(column)
 
@@ -86,7 +86,7 @@ def print_first_file(arguments: Namespace) -> None:
                                   arguments.name or "") if path else ""
     url = arguments.url or make_conninfo(**find_connector_login(connector))
     source = inspect_source(url, os.environ.get(PASSWORD_VARIABLE, ""), arguments.include or ".*", bool(path))
-    guess_secrets(source.tables)
+    guess_secrets(source.tables, arguments.settings)
     draft = Draft(source, choose_name(arguments.name, source), arguments.include, arguments.brokers,
                   str(path) if path else None, sink)
     if not draft.copied and not draft.outboxes:

@@ -19,12 +19,13 @@ def check_view(writer, rows):
             for name in sorted(shown | expected) if shown.get(name) != expected.get(name)]
 
 
-def read_rows(round_, records):
+def read_rows(round_, table, records):
     """Returns the last record of each version. A TOASTed value may come from the row's previous record."""
     latest, versions = {}, {}
+    columns = {column.replace(" ", "_"): column for column in table.columns}
     for event in compare.decode(records, round_.reader, round_.plain):
         if event.after:
-            row = {field.replace("_", " "): value for field, value in event.after.items()}
+            row = {columns.get(field, field): value for field, value in event.after.items()}
             previous = latest.get(row["v"] // 1000, {})
             row |= {name: previous[name] for name in previous
                     if row.get(name) in compare.PLACEHOLDERS or name in event.unavailable}
@@ -55,7 +56,7 @@ def check_arrival(writer, round_, table):
     masks = {name: writer.model.find_mask(table, name) for name in table.columns}
     columns = [Column(0, name, type_, False, False) for name, type_ in table.columns.items() if masks[name] != "omit"]
     topic = f"{round_.pipeline}.{table.schema}.{table.name}"
-    versions = read_rows(round_, round_.lane.topics.records.get(topic, []))
+    versions = read_rows(round_, table, round_.lane.topics.records.get(topic, []))
     selected = ", ".join(f"{column.sql}, {column.type.select.format(column.sql)}" for column in columns)
     source = "ONLY " * (not table.is_partitioned) + table.sql
     for version, *row in writer.round.main.query(f"SELECT v, {selected} FROM {source}"):

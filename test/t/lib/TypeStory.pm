@@ -155,6 +155,7 @@ sub start_relay
 	my $container = $story->{container} = Container->new("$story->{name}_relay",
 		{ SOURCE_PASSWORD => 'not_to_be_shown', SCHEMA_REGISTRY_URL => $story->{registry} });
 	my ($status, $file, $log) = $container->run_apart([ 'init', address_of($story->{source}), '--name', $story->{name},
+		Container::list_stage_settings(),
 		'--brokers', $story->{broker}, '--sink', $story->{sink}->recipe =~ s/^sink_//r ]);
 
 	die "init has failed: $log\n" if $status;

@@ -48,7 +48,7 @@ my $container = Container->new('relay', {});
 my $address   = 'host=' . $source->host . ' port=' . $source->port . ' dbname=postgres';
 my @stage     = Container::list_stage_settings();
 
-sub init { my @arguments = @_; return $container->run_apart([ 'init', @arguments ]); }
+sub init { my @arguments = @_; return $container->run_apart([ 'init', @arguments, @stage ]); }
 
 sub validate
 {
@@ -181,6 +181,20 @@ subtest 'the file starts as it is' => sub {
 		],
 		'the tables that init has called sent are in Kafka, without their secrets');
 
+	query($source, <<'SQL');
+ALTER TABLE users ADD api_token text, ADD token_expiry text, ADD iban text;
+CREATE TABLE users_new (LIKE a_b INCLUDING ALL, email text, password text, has_token boolean, iban text);
+SQL
+	catch_up($container->{node});
+	$container->write_file($file . "column_rules: [{pattern: '.*[.]iban', mask: omit}]\n");
+	like($container->run_script([ 'plan', @stage ]), qr/^0: (?=.*"iban" .* is hidden)(?=.*users_new.*scratch table)/s,
+		'plan applies a rule at the top of the file, and names a scratch table');
+	$container->write_file($file =~ s/^ *omit_secrets.*\n//mr);
+	like($container->run_script([ 'plan', @stage ]), qr/"omit_secrets" no longer hides/, 'the guess ends only by a code');
+	query($source, q(INSERT INTO users (id, api_token, token_expiry) VALUES (2, 'not_to_be_shown', 'soon')));
+	is_deeply(value((consume_until('no.public.users', sub { grep { $_->{key} =~ /2/ } @_ }))[-1])->{after},
+		{ id => 2, token_expiry => 'soon', map { $_ => undef } qw(email has_token iban) }, 'a later secret is omitted');
+
 	query($source, 'CREATE DATABASE no');
 	like(join('|', init("$address dbname=no")), qr/^3\|\|.*already has a relay "no"/s,
 		'init does not choose the name of a relay that exists');
@@ -201,7 +215,7 @@ SQL
 	$container->kill_all;
 	my $sunk = Container->new('sunk', { SOURCE_PASSWORD => $password });
 	my (undef, $file) =
-	  $sunk->run_apart([ 'init', "$address user=relay dbname=sunk", '--brokers', broker(), '--sink', 'jdbc' ]);
+	  $sunk->run_apart([ 'init', "$address user=relay dbname=sunk", '--brokers', broker(), '--sink', 'jdbc', @stage ]);
 	my $plan = sub { $sunk->write_file($_[0]); $sunk->run_script([ 'plan', @stage ]) };
 
 	is_deeply(

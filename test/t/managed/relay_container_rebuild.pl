@@ -61,11 +61,11 @@ $container->write_file($file =~ s/ *auto_repair: off\n//r . "      parted: {mask
 like(run('plan'), qr/auto_repair may send the rows of table public.parted again/, 'a plan announces the rows after a late mask');
 $container->write_file($file);
 
-query($source, 'CREATE TABLE audit_new (id int PRIMARY KEY); INSERT INTO audit_new VALUES (1)');
-consume_until('renewed.public.audit_new', 1);
-query($source, 'BEGIN; DROP TABLE audit; ALTER TABLE audit_new RENAME TO audit; COMMIT');
+query($source, 'CREATE TABLE audit_next (id int PRIMARY KEY); INSERT INTO audit_next VALUES (1)');
+consume_until('renewed.public.audit_next', 1);
+query($source, 'BEGIN; DROP TABLE audit; ALTER TABLE audit_next RENAME TO audit; COMMIT');
 catch_up($relay);
-like(run('plan'), qr/former topics of tables: renewed.public.audit_new\nHINT: +Delete these topics/,
+like(run('plan'), qr/former topics of tables: renewed.public.audit_next\nHINT: +Delete these topics/,
 	'a plan proposes no rebuild for a former topic');
 $container->kill_all;
 

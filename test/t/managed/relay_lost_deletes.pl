@@ -56,7 +56,6 @@ query($source, 'INSERT INTO unstored_new TABLE unstored');
 catch_up($relay);
 settle($relay, 'gone');
 query($source, 'BEGIN; DROP TABLE unstored; ALTER TABLE unstored_new RENAME TO unstored; COMMIT');
-wait_until { list_deletes('unstored_new') eq 'unstored_new:123' } 'the topic that a swap has left to be emptied';
 catch_up($relay);
 warnings_become($relay, '', 'a swap leaves neither keys nor warnings');
 

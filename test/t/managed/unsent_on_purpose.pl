@@ -31,9 +31,9 @@ my $old = begin_relay('old', 'public.(rates|witness).*');
 catch_up($old);
 query($old, $_) foreach q(CALL kafka.pause('up')), q(SELECT kafka.alter_pipeline('up', '{"include": ".*"}')),
   q(SELECT kafka.cancel_snapshot('up', 'spared')), q(CALL kafka.resume('up'));
-query($source, 'BEGIN; ALTER TABLE rates RENAME TO rates_old; CREATE TABLE rates (LIKE rates_old INCLUDING ALL); COMMIT');
+query($source, 'BEGIN; ALTER TABLE rates RENAME TO rates_past; CREATE TABLE rates (LIKE rates_past INCLUDING ALL); COMMIT');
 catch_up($old);
-my $warnings = 'rates_old:renamed:t spared:rows_missing:f';
+my $warnings = 'rates_past:renamed:t spared:rows_missing:f';
 is(list_warnings($old), $warnings, 'two topics lack rows on purpose');
 wait_until { query($source, q(SELECT count(*) FILTER (WHERE body -> 'note' @? '$.repairs.*.chosen') = 2
 	AND NOT bool_or(body -> 'note' ? 'unfinished') FROM kafka_relay_up.message WHERE NOT body ? 'until')) eq 't' }
@@ -42,14 +42,14 @@ lose_relay($old, $source);
 
 my $new = begin_relay('new', '.*');
 catch_up($new);
-query($source, 'INSERT INTO rates_old VALUES (2); INSERT INTO spared VALUES (2); ALTER TABLE witness RENAME TO witness_2');
+query($source, 'INSERT INTO rates_past VALUES (2); INSERT INTO spared VALUES (2); ALTER TABLE witness RENAME TO witness_2');
 is(scalar(() = consume_until('up.public.witness_2', 1)), 1, 'the successor repairs a topic after a plain rename');
 ok((wait_until { list_warnings($new) eq $warnings } 'the warnings'), 'it keeps the warnings of the lost relay');
 
-query($source, 'ALTER TABLE rates_old ADD n int DEFAULT 1');
+query($source, 'ALTER TABLE rates_past ADD n int DEFAULT 1');
 catch_up($new);
-becomes($new, q(SELECT count(*) FROM kafka.warnings WHERE "table" = 'rates_old'::regclass), 0, 'an archive is migrated');
+becomes($new, q(SELECT count(*) FROM kafka.warnings WHERE "table" = 'rates_past'::regclass), 0, 'an archive is migrated');
 is_deeply({ map { ($_->{key} => 1) } consume("up.public.$_") }, { '{"id":2}' => 1 }, "$_ sends only its later row")
-  foreach qw(rates_old spared);
+  foreach qw(rates_past spared);
 
 done_testing();

@@ -301,17 +301,17 @@ subtest 'renames and DETACH' => sub {
 
 	foreach my $id (1, 2)
 	{
-		migrate("DROP TABLE IF EXISTS people_old; CREATE TABLE people_unsent (LIKE people INCLUDING ALL);
-			ALTER TABLE people RENAME TO people_old; ALTER TABLE people_unsent RENAME TO people;
-			INSERT INTO people VALUES ($id, 'private'); INSERT INTO people_old VALUES (-$id, 'private')");
+		migrate("DROP TABLE IF EXISTS people_away; CREATE TABLE people_unsent (LIKE people INCLUDING ALL);
+			ALTER TABLE people RENAME TO people_away; ALTER TABLE people_unsent RENAME TO people;
+			INSERT INTO people VALUES ($id, 'private'); INSERT INTO people_away VALUES (-$id, 'private')");
 		last_is('people', { id => $id, pin => '*' }, "swap $id");
-		migrate("UPDATE people_old SET pin = pin WHERE id = -$id");
-		last_is('people_old', { id => -$id, pin => '*' }, '... and the old table');
+		migrate("UPDATE people_away SET pin = pin WHERE id = -$id");
+		last_is('people_away', { id => -$id, pin => '*' }, '... and the old table');
 	}
 	is(query($node, q(SELECT decided_by FROM kafka.pipeline_columns
 		WHERE "table"::text = 'people' AND "column" = 'pin'),
 			database => $_), 'column_rules', 'the new table has not inherited a mask') foreach @databases;
-	drop(qw(cards people people_old calls new.keys));
+	drop(qw(cards people people_away calls new.keys));
 };
 
 subtest 'a second call lacks a rule' => sub {
@@ -388,7 +388,7 @@ subtest 'a column of a new table is allowed at once' => sub {
 subtest "a mask is taken off before its table's snapshot has ended" => sub {
 	in_both(rules() . q(; CALL kafka.pause(%p); CREATE TABLE masked_unsent (id int PRIMARY KEY, note text);
 		INSERT INTO masked_unsent VALUES (1, 'old'); BEGIN; ALTER TABLE masked_unsent RENAME TO masked;
-		SELECT kafka.set_table(%p, 'masked', '{"mask": {"note": "omit"}}'); COMMIT;
+		SELECT kafka.add_table(%p, 'masked', '{"mask": {"note": "omit"}}'); COMMIT;
 		INSERT INTO masked VALUES (2, 'new'); SELECT kafka.unmask(%p, 'masked', '{note}'); CALL kafka.resume(%p)));
 	settle($node, 'ruled_direct', database => 'direct');
 	wait_until { kinds_of($node, 'ruled_direct', 'masked', 'direct') eq '' } 'auto_repair';
@@ -425,8 +425,8 @@ subtest 'a copy of a column that the option columns leaves out' => sub {
 	plan skip_all => 'the option columns needs PostgreSQL 15' if $node->pg_version < 15;
 	in_both(q(CREATE TABLE listed (id int PRIMARY KEY, pin text); INSERT INTO listed VALUES (1);
 		SELECT kafka.set_table(%p, 'listed', '{"columns": {"except": ["pin"]}}');
-		BEGIN; ALTER TABLE listed ADD pin_new text; UPDATE listed SET pin_new = pin; ALTER TABLE listed DROP pin;
-		ALTER TABLE listed RENAME pin_new TO pin; COMMIT));
+		BEGIN; ALTER TABLE listed ADD pin_hex text; UPDATE listed SET pin_hex = pin; ALTER TABLE listed DROP pin;
+		ALTER TABLE listed RENAME pin_hex TO pin; COMMIT));
 	like(kinds_of($node, 'ruled_direct', 'listed', 'direct'), qr/unmasked_copy/, 'the warning stays');
 };
 
@@ -453,13 +453,14 @@ subtest 'a restore' => sub {
 	last_is('notes', { id => 3, note => 'open' }, 'the rules hold, also as of the change');
 	last_is('calls_1', { id => 2, pin => '*' }, 'a mask that was kept holds');
 	in_both(q(SELECT kafka.set_table(%p, 'calls_1', '{"mask": {"id": "hash"}}');
-		INSERT INTO calls_1 VALUES (3, 'private'); ALTER TABLE far_unsent RENAME TO far));
+		INSERT INTO calls_1 VALUES (3, 'private'); ALTER TABLE far_unsent RENAME TO far;
+		SELECT kafka.add_table(%p, 'far')));
 	last_is('calls_1', { id => hmac_sha256_hex(3, $secret), pin => '*' }, '... also beside a new mask');
-	last_is('far', { id => hmac_sha256_hex(1, $secret) }, '... and for a table that was not sent');
+	last_is('far', { id => 1 }, '... and for a table that was not sent');
 	system_or_bail('pg_restore', '-d', $node->connstr('direct'), "$dump.late");
 	in_both("INSERT INTO apart_$_ VALUES (1, 'private')") foreach qw(early late);
 	last_is('apart_early', { id => 1 }, '... and for a table that is loaded apart');
-	last_is('apart_late', { id => hmac_sha256_hex(1, $secret) }, '... also after resume');
+	last_is('apart_late', { id => 1 }, '... also after resume');
 };
 
 subtest 'a table is loaded after a restore, into a publication FOR ALL TABLES' => sub {

@@ -72,7 +72,7 @@ query($source, 'DROP TABLE logins_5, logins_6');
 foreach my $root (@roots)
 {
 	query($source, s/@/$root/gr)
-	  foreach 'ALTER TABLE @ DETACH PARTITION @_1; CREATE TABLE @_new (LIKE @ INCLUDING ALL)',
+	  foreach 'ALTER TABLE @ DETACH PARTITION @_1; CREATE TABLE @_next (LIKE @ INCLUDING ALL)',
 	  'ALTER TABLE @ DETACH PARTITION @_2 CONCURRENTLY', 'ALTER TABLE @_34 DETACH PARTITION @_3',
 	  'ALTER TABLE @ DETACH PARTITION @_34', 'ALTER TABLE @_34 DETACH PARTITION @_4',
 	  map { "ALTER TABLE \@_$_ ALTER id SET STATISTICS 10" } 1 .. 4, 34;
@@ -84,8 +84,8 @@ sub keeps_out
 	my ($who) = @_;
 
 	is(list_tables('kafka.pipeline_tables'),
-		'cards_new logins_new outbox outbox_new visits visits_new', "$who sends no detached partition");
-	is(list_tables($copied_logins), 'logins_new', "$who copies no former partition of the table that it excludes");
+		'cards_next logins_next outbox outbox_next visits visits_next', "$who sends no detached partition");
+	is(list_tables($copied_logins), 'logins_next', "$who copies no former partition of the table that it excludes");
 	return;
 }
 
@@ -126,13 +126,13 @@ query($relay, q(SELECT kafka.alter_pipeline('xp', '{"exclude": "public[.](cards.
 is(list_tables(q(kafka.warning WHERE kind = 'not_sent')), '', 'not even a dismissed warning stays after exclude');
 
 query($source, 'ALTER TABLE logins_1 RENAME TO public_logins; DROP TABLE logins_2');
-is(list_tables($copied_logins), 'logins_new', 'a former partition stays out under a new name');
+is(list_tables($copied_logins), 'logins_next', 'a former partition stays out under a new name');
 is(query($source, q(SELECT count(*) FROM pg_proc WHERE proname ~ '^excluded_')), 4, "a dropped table's note is gone");
 query($source, 'DROP FUNCTION kafka_relay_xp.excluded_' . query($source, q(SELECT 'public_logins'::regclass::oid)));
-wait_until { list_tables($copied_logins) eq 'logins_new public_logins' } 'the table whose note was dropped';
+wait_until { list_tables($copied_logins) eq 'logins_next public_logins' } 'the table whose note was dropped';
 prepare_source($relay, $source, q('xp', 'reader', include => 'public\..*', exclude => 'public\.cards.*'));
 query($relay, q(CALL kafka.alter_relay('xp', exclude => 'public\.cards.*')));
-is(list_tables($copied_logins), 'logins logins_3 logins_34 logins_4 logins_new public_logins',
+is(list_tables($copied_logins), 'logins logins_3 logins_34 logins_4 logins_next public_logins',
 	'the former partitions come when their root is no longer excluded');
 
 # "exclude" matches the partition's own name until the RENAME. A restore gives the table another OID.

@@ -371,16 +371,16 @@ subtest 'a dump has the options of excluded and dropped tables' => sub {
 	query($node, 'CREATE DATABASE dumped');
 	query($node, "CREATE TABLE $_ (id int PRIMARY KEY, name text, pin text)", @in) foreach @names, 'vendors';
 	create_server($node, @in);
-	create_pipeline($node, 'selecting_restored', @in, options => { include => 'public[.].*', exclude => '.*_old' });
+	create_pipeline($node, 'selecting_restored', @in, options => { include => 'public[.].*', exclude => '.*_away' });
 	query($node, qq(SELECT kafka.set_table('selecting_restored', '$_',
 		'{"columns": {"except": ["pin"]}, "where": "id = 1", "mask": {"name": "omit"}}')), @in) foreach @names;
 	query($node, <<"SQL", @in);
-ALTER TABLE t RENAME TO t_old;
-INSERT INTO t_old $rows;
+ALTER TABLE t RENAME TO t_away;
+INSERT INTO t_away $rows;
 DROP TABLE gone;
-ALTER TABLE apart RENAME TO apart_old;
+ALTER TABLE apart RENAME TO apart_away;
 SQL
-	$node->command_ok([ qw(pg_dump -Fc -T apart_old -f), $dump, 'dumped' ], 'the dump');
+	$node->command_ok([ qw(pg_dump -Fc -T apart_away -f), $dump, 'dumped' ], 'the dump');
 	query($node, 'DROP DATABASE dumped WITH (FORCE); CREATE DATABASE dumped');
 	$node->command_ok([ qw(pg_restore --exit-on-error -d dumped), $dump ], '... is restored');
 	query($node, <<"SQL", @in);
@@ -388,11 +388,11 @@ CALL kafka.resume('selecting_restored');
 SELECT kafka.alter_pipeline('selecting_restored', '{"exclude": null}');
 CREATE TABLE gone (LIKE vendors INCLUDING ALL);
 INSERT INTO gone $rows;
-CREATE TABLE apart_old (LIKE vendors INCLUDING ALL);
+CREATE TABLE apart_away (LIKE vendors INCLUDING ALL);
 SQL
-	is(values_of('t_old', 'selecting_restored', @in), '1', 'the excluded table joins with its options');
+	is(values_of('t_away', 'selecting_restored', @in), '1', 'the excluded table joins with its options');
 	is(values_of('gone', 'selecting_restored', @in), '1', 'a successor of the dropped table gets them');
-	is(query($node, q(SELECT count(*) FROM kafka.pipeline_tables WHERE "table" = 'apart_old'::regclass), @in),
+	is(query($node, q(SELECT count(*) FROM kafka.pipeline_tables WHERE "table" = 'apart_away'::regclass), @in),
 		0, 'an excluded table that the dump has left out waits for add_table()');
 };
 

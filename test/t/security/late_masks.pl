@@ -52,26 +52,25 @@ follow_warning_hint($node, 'logins', 'late_mask', [qr/rebuild/]);
 is(kinds_of($node, 'late', 'logins'), '', 'a rebuild ends it at once');
 unlike(join(' ', map { $_->{key} } consume('late.public.logins')), qr/ann/, '... and has removed the clear key');
 
-# A swap leaves the rows of its new table in the topic of that table's first name, also behind tombstones.
+# If a swap's new table was sent under its first name, that topic keeps its rows.
 foreach my $mode (qw(all off))
 {
 	my ($name, $kin) = ("heir_$mode", "kin_$mode");
-	my $left    = "$name.public.${kin}_new";
+	my $left    = "$name.public.${kin}_next";
 	my $warning = "SELECT reason, hint FROM kafka.warnings WHERE pipeline = '$name' AND kind = 'late_mask'";
 	my $check   = "SELECT c FROM kafka.check('kafka', '$name') c";
 
 	query($node, "CREATE TABLE $kin (LIKE guests INCLUDING ALL); INSERT INTO $kin TABLE guests");
 	create_pipeline($node, $name, tables => [$kin],
 		options => { include => "public[.]$kin.*", topic_partitions => 1, auto_repair => $mode });
-	query($node, "CREATE TABLE ${kin}_new (LIKE $kin INCLUDING ALL); INSERT INTO ${kin}_new TABLE $kin");
+	query($node, "CREATE TABLE ${kin}_next (LIKE $kin INCLUDING ALL); INSERT INTO ${kin}_next TABLE $kin");
 	settle($node, $name);
-	query($node, "BEGIN; DROP TABLE $kin; ALTER TABLE ${kin}_new RENAME TO $kin; COMMIT");
+	query($node, "BEGIN; DROP TABLE $kin; ALTER TABLE ${kin}_next RENAME TO $kin; COMMIT");
 	settle($node, $name);
 	if ($mode eq 'all')
 	{
-		wait_until { query($node, q(SELECT count(*) FROM kafka.kept_keys WHERE tag = '~')) == 0 } 'the tombstones';
-		is_deeply({ map { ($_->{key} => $_->{payload}) } consume($left) }, { '{"id":1}' => undef, '{"id":2}' => undef },
-			'each key in the topic that a swap has left ends with a tombstone');
+		wait_until { kinds_of($node, $name, $kin) eq 'table_gone' } 'the repair';
+		is(scalar(grep { !defined $_->{payload} } consume($left)), 0, 'the topic that a swap has left gets no tombstone');
 	}
 	like(query($node, $check), qr/former topics of tables: $left"/, "auto_repair $mode: check() names that topic");
 	next if $mode eq 'all' && !is_check_all();

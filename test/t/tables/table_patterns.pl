@@ -37,26 +37,26 @@ CREATE TABLE piece PARTITION OF ordered DEFAULT;
 INSERT INTO ordered VALUES (1);
 CREATE PUBLICATION everything FOR ALL TABLES WITH (publish_via_partition_root);
 SQL
-create_tables('postgres', qw(orders "Orders_2" orders_tmp preorders users users_too staging.orders));
+create_tables('postgres', qw(orders "Orders_B" orders_x_tmp preorders users users_too staging.orders));
 my $options = '{"include": "public\\\\.order.*, PUBLIC.users, live\\\\..*", "exclude": [".*_tmp"]}';
 
 is( query($node, "SELECT string_agg(item, ', ' ORDER BY item COLLATE \"C\") FROM "
 		  . "kafka.check('kafka', 'filtered', publication => 'everything', options => '$options') WHERE item ~ '^table '"),
-	'table public."Orders_2", table public.ordered, table public.orders, table public.users',
+	'table public."Orders_B", table public.ordered, table public.orders, table public.users',
 	'check() looks at the tables whose whole name matches, in any case');
 query($node, "CALL kafka.create_pipeline('filtered', 'kafka', publication => 'everything', options => '$options')");
-is(tables_of($node, 'filtered'), '"Orders_2" ordered orders users', 'kafka.pipeline_tables has the same');
+is(tables_of($node, 'filtered'), '"Orders_B" ordered orders users', 'kafka.pipeline_tables has the same');
 settle($node, 'filtered');
-query($node, join '', map { "INSERT INTO $_ VALUES (2);" } qw(orders_tmp preorders users_too staging.orders ordered orders));
+query($node, join '', map { "INSERT INTO $_ VALUES (2);" } qw(orders_x_tmp preorders users_too staging.orders ordered orders));
 is(operations_of(becomes('filtered.public.orders', 'id=1 id=2', 'a table that matches is sent')), 'r1 c2', '... once');
 becomes('filtered.public.ordered', 'id=1 id=2', 'a partition goes by the name of its root');
-is(scalar(grep { has_topic("filtered.$_") } qw(public.orders_tmp public.preorders public.users_too staging.orders)),
+is(scalar(grep { has_topic("filtered.$_") } qw(public.orders_x_tmp public.preorders public.users_too staging.orders)),
 	0, 'the others have no topic');
 fails_with($node, q(SELECT kafka.resync('filtered', 'preorders')), qr/is not part of pipeline/, '... and no snapshot');
 is(warnings_of($node, 'TRUNCATE users_too; DROP TABLE users_too'), '', '... and no warnings');
 
-create_tables('postgres', 'orders_new');
-is(operations_of(becomes('filtered.public.orders_new', 'id=1', 'a new table that matches is sent')), 'c1', '... as changes');
+create_tables('postgres', 'orders_later');
+is(operations_of(becomes('filtered.public.orders_later', 'id=1', 'a new table that matches is sent')), 'c1', '... as changes');
 query($node, 'ALTER TABLE preorders RENAME TO orders_pre; ALTER SCHEMA staging RENAME TO live');
 becomes('filtered.public.orders_pre', 'id=1 id=2', 'a table that comes to match by a new name is copied');
 becomes('filtered.live.orders', 'id=1 id=2', '... also by that of its schema');
@@ -73,8 +73,8 @@ query($node, q(SELECT kafka.dismiss_warnings('filtered', 'away'); DROP TABLE awa
 
 query($node, q(SELECT kafka.alter_pipeline('filtered', '{"exclude": "public.orders"}')));
 settle($node, 'filtered');
-query($node, 'INSERT INTO orders VALUES (3); INSERT INTO orders_tmp VALUES (3)');
-becomes('filtered.public.orders_tmp', 'id=1 id=2 id=3', 'a table that new patterns let pass is copied');
+query($node, 'INSERT INTO orders VALUES (3); INSERT INTO orders_x_tmp VALUES (3)');
+becomes('filtered.public.orders_x_tmp', 'id=1 id=2 id=3', 'a table that new patterns let pass is copied');
 is(operations_of(consume('filtered.public.orders')), 'r1 c2', '... and one that they exclude is no longer sent');
 
 #
@@ -112,14 +112,14 @@ CREATE SCHEMA app AUTHORIZATION keeper;
 CREATE TABLE app.foreign_owned (id int PRIMARY KEY);
 SET ROLE keeper;
 CREATE TABLE app.a (id int PRIMARY KEY, email text);
-CREATE TABLE app.a_tmp (id int PRIMARY KEY);
+CREATE TABLE app.a_x_tmp (id int PRIMARY KEY);
 CREATE TABLE app.keyless (id int);
 CREATE UNLOGGED TABLE app.fast (id int PRIMARY KEY);
 CREATE TABLE app.parted (id int PRIMARY KEY) PARTITION BY RANGE (id);
 CREATE TABLE app.parted_1 PARTITION OF app.parted FOR VALUES FROM (0) TO (10);
 CREATE TABLE extra (id int PRIMARY KEY);
 INSERT INTO app.a VALUES (1, 'secret');
-INSERT INTO app.a_tmp VALUES (1);
+INSERT INTO app.a_x_tmp VALUES (1);
 INSERT INTO app.keyless VALUES (1);
 SQL
 my $arguments = q('{extra}', options => '{"include": "app\\\\..*", "exclude": ".*_tmp", "tables": {"app.a": {"mask": {"email": "omit"}}}}');
@@ -174,11 +174,11 @@ as_keeper(q(SELECT kafka.alter_pipeline('matched', '{"follow": "table"}')));
 like(as_keeper($replacement), qr/is not sent: the table that had its name hid columns/,
 	'... and does not join by a pattern if the pipeline follows tables');
 fails_with($node, q(SELECT kafka.remove_table('matched', 'app.keyless')), qr/would join again/, 'remove_table() of a match', 'own');
-fails_with($node, q(SELECT kafka.add_table('matched', 'app.a_tmp')), qr/matches the option exclude/, 'add_table() against exclude', 'own');
+fails_with($node, q(SELECT kafka.add_table('matched', 'app.a_x_tmp')), qr/matches the option exclude/, 'add_table() against exclude', 'own');
 
 as_keeper(q(SELECT kafka.alter_pipeline('matched', '{"include": "app.a_.*", "exclude": null}')));
-is(tables_of($node, 'matched', 'own'), 'app.a_tmp extra', 'new patterns exchange the tables, except for those that were named');
-becomes('matched.app.a_tmp', 'id=1', '... and copy the new ones');
+is(tables_of($node, 'matched', 'own'), 'app.a_x_tmp extra', 'new patterns exchange the tables, except for those that were named');
+becomes('matched.app.a_x_tmp', 'id=1', '... and copy the new ones');
 is(kinds_of($node, 'matched', 'app.a', 'own'), '', '... and withdraw their warnings');
 
 # Neither transaction sees what the other one does.
