@@ -36,7 +36,8 @@ def make_digest(value: object) -> str:
 
 
 def find_first_none(rules: list[Any]) -> int:
-    return next((i for i, rule in enumerate(rules) if isinstance(rule, dict) and rule.get("mask") == "none"), len(rules))
+    allowing = (i for i, rule in enumerate(rules) if isinstance(rule, dict) and rule.get("mask") == "none")
+    return next(allowing, len(rules))
 
 
 def merge_rules(base: list[Any], added: list[Any]) -> list[Any]:

@@ -188,7 +188,7 @@ keep_clear(const TkDefinition *d, Oid relid, const char *column)
 
 	if (!tk_publishes_table(d, relid) || tk_find_mask_of_name(&table, column).is_of_table)
 		return;
-	tk_remember_entry(d, tk_name_for_memory(relid), column, (TkNameEntry) {0});
+	tk_remember_entry(d, tk_name_for_memory(relid), column, NULL, false);
 	tk_name_memory_changes();
 }
 

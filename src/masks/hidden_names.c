@@ -172,9 +172,9 @@ needs_entry(JudgedTable *table, const TkNameEntry *known, const TkColumnMask *co
 }
 
 /*
- * Gives the table the entries that it needs, and returns whether it has stored any.  If a partition sends a newly hidden
- * name in clear under its own name, later partitions of its root do so too.  Each of the root's other leaves then needs
- * an entry of its own, because the readers of the memory don't see the root's entry yet.
+ * Gives the table the entries that it needs, and returns whether it has stored any.  If a partition sends a newly
+ * hidden name in clear under its own name, later partitions of its root do so too.  Each of the root's other leaves
+ * then needs an entry of its own, because the readers of the memory don't see the root's entry yet.
  */
 static bool
 remember_table(JudgedTable *table, const List *news)
@@ -194,10 +194,10 @@ remember_table(JudgedTable *table, const List *news)
 
 		if (!is_fresh && !needs_entry(table, known, column))
 			continue;
-		tk_remember_entry(d, name, column->name, (TkNameEntry) {column->mask, known != NULL && known->is_kept});
+		tk_remember_entry(d, name, column->name, column->mask, known != NULL && known->is_kept);
 		stored = true;
 		foreach(lc, is_fresh && column->mask == NULL ? above : NIL)
-			tk_remember_entry(d, ((const TkRuledName *) lfirst(lc))->qualified, column->name, (TkNameEntry) {0});
+			tk_remember_entry(d, ((const TkRuledName *) lfirst(lc))->qualified, column->name, NULL, false);
 	}
 	return stored;
 }
@@ -340,7 +340,7 @@ tk_pass_on_names(const TkDefinition *d, Oid relid, const char *from)
 
 		if (entry == NULL || tk_recall_entry(d, to, lfirst(lc)) != NULL)
 			continue;
-		tk_remember_entry(d, to, lfirst(lc), (TkNameEntry) {entry->mask, false});
+		tk_remember_entry(d, to, lfirst(lc), entry->mask, false);
 		stored = true;
 	}
 	if (stored)
@@ -395,7 +395,7 @@ rename_for_dropped(const TkDefinition *d, Oid relid, const RenameStmt *stmt)
 	tk_remember_new_names(d, news);
 	remember_tables(others, NIL);
 	tk_remember_entry(d, tk_name_for_memory(relid), stmt->newname,
-					  (TkNameEntry) {tk_is_stricter(present, former.mask) ? present : former.mask, false});
+					  tk_is_stricter(present, former.mask) ? present : former.mask, false);
 	tk_name_memory_changes();
 }
 
@@ -424,8 +424,8 @@ tk_rename_for_dropped_pipelines(const RenameStmt *stmt)
 }
 
 /*
- * A table's mask has held for its relatives too.  But a relative's column stays hidden if that relative keeps a mask for
- * it, and an ancestor's column does if only its name hides it.
+ * A table's mask has held for its relatives too.  But a relative's column stays hidden if that relative keeps a mask
+ * for it, and an ancestor's column does if only its name hides it.
  */
 void
 tk_reveal_names(const TkDefinition *d, Oid relid, const List *columns)
@@ -449,7 +449,7 @@ tk_reveal_names(const TkDefinition *d, Oid relid, const List *columns)
 			if (table != relid && tk_keeps_mask(d, name, lfirst(lc)))
 				continue;
 			if (tk_oid_set_has(below, table) || tk_column_by_name(masks, lfirst(lc))->origin == TK_BY_MASK)
-				tk_remember_entry(d, name, lfirst(lc), (TkNameEntry) {0});
+				tk_remember_entry(d, name, lfirst(lc), NULL, false);
 		}
 	}
 	tk_name_memory_changes();

@@ -4,8 +4,8 @@
  *
  *	ALTER TABLE orders RENAME note TO state;		-- the rules omit note, and allow state
  *
- * A kept mask is an entry of the pipeline's memory (tables/name_memory.h), and is the least that its column gets.  So it
- * reveals nothing that a rule or another mask hides.  It goes by the names of table and column, and so holds for the
+ * A kept mask is an entry of the pipeline's memory (tables/name_memory.h), and is the least that its column gets.  So
+ * it reveals nothing that a rule or another mask hides.  It goes by the names of table and column, and so holds for the
  * table's successor and for the tables below it.  When DDL changes these names, changes/ruled_names.c keeps it anew.
  */
 #include "postgres.h"
@@ -37,7 +37,7 @@ tk_keep_masks(const TkDefinition *d, Oid relid, const List *columns, bool warns)
 	{
 		const TkColumnMask *column = (const TkColumnMask *) lfirst(lc);
 
-		tk_remember_entry(d, table, column->name, (TkNameEntry) {column->mask, true});
+		tk_remember_entry(d, table, column->name, column->mask, true);
 		if (!warns)
 			tk_spare_kept_warning(d, relid, column->name);
 	}
@@ -124,7 +124,7 @@ tk_note_chosen_masks(const TkDefinition *d, Oid relid, Jsonb *options)
 		if (!tk_keeps_mask(d, table, chosen->column) ||
 			tk_masks_alike(tk_recall_entry(d, table, chosen->column)->mask, chosen))
 			continue;
-		tk_remember_entry(d, table, chosen->column, (TkNameEntry) {chosen, false});
+		tk_remember_entry(d, table, chosen->column, chosen, false);
 		tk_name_memory_changes();
 	}
 }
@@ -169,11 +169,11 @@ static void
 take_over_marks(const TkDefinition *d, Oid relid)
 {
 	const TkRow *row = tk_find_table_row(d->pipeline_id, relid);
+	TkCell		no_marks = {.column = "kept_hidden",.isnull = true};
 	Jsonb	   *marks;
 	ListCell   *lc;
 
-	if (row == NULL || tk_is_null(row, "kept_hidden") ||
-		!tk_update_row(row, TK_CELLS({.column = "kept_hidden",.isnull = true})))
+	if (row == NULL || tk_is_null(row, "kept_hidden") || !tk_update_row(row, TK_CELLS(no_marks)))
 		return;
 	marks = DatumGetJsonbP(tk_get_value(row, "kept_hidden"));
 	foreach(lc, list_given_masks(tk_load_mask_option(d, relid)))

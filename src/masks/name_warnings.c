@@ -2,8 +2,9 @@
  * name_warnings.c
  *	  The warnings hidden_name and kept_hidden, which name the columns that only the pipeline's memory hides.
  *
- * A table has one warning of each kind for all its columns.  A user who dismisses the warning wants these columns to stay
- * hidden, so the hint of a later warning must not reveal them.  Two events of each column tell that (column_events.h).
+ * A table has one warning of each kind for all its columns.  A user who dismisses the warning wants these columns to
+ * stay hidden, so the hint of a later warning must not reveal them.  Two events of each column tell that
+ * (column_events.h).
  */
 #include "postgres.h"
 
@@ -136,7 +137,8 @@ Jsonb *
 tk_describe_kept_warning(const TkDefinition *d, Oid relid)
 {
 	const List *seen = tk_list_column_events(d, relid, of_kept.seen);
-	const List *warned = seen != NIL && tk_has_kept_warning(d, relid) ? tk_list_column_events(d, relid, of_kept.warned) : NIL;
+	const List *warned = seen != NIL && tk_has_kept_warning(d, relid) ?
+	tk_list_column_events(d, relid, of_kept.warned) : NIL;
 	Jsonb	   *described = tk_no_options();
 	const ListCell *lc;
 

@@ -234,7 +234,8 @@ tk_add_unsent_generated(List *news, const TkDefinition *d, const List *sent, Oid
 			continue;
 		column->origin = TK_BY_GENERATED;
 		column->is_guess = false;
-		column->mask = has_hidden_input(d, news, sent, ((const TkUnpublishedColumn *) lfirst(each))->inputs) ? &omit : NULL;
+		column->mask = has_hidden_input(d, news, sent, ((const TkUnpublishedColumn *) lfirst(each))->inputs) ?
+			&omit : NULL;
 	}
 	return tk_add_hidden_columns(news, &table, columns);
 }
@@ -250,10 +251,11 @@ tk_is_fresh_name(const List *news, const char *column)
 TkNewName *
 tk_copy_new_name(const TkNewName *name)
 {
-	TkNewName  *copy = palloc(sizeof(TkNewName));
+	TkNewName  *copy = palloc0(sizeof(TkNewName));
 	const ListCell *lc;
 
-	*copy = (TkNewName) {.name = pstrdup(name->name),.is_first = name->is_first};
+	copy->name = pstrdup(name->name);
+	copy->is_first = name->is_first;
 	copy->everywhere = name->everywhere != NULL ? tk_copy_mask(name->everywhere, "") : NULL;
 	foreach(lc, name->originals)
 	{
@@ -392,7 +394,7 @@ tk_remember_new_names(const TkDefinition *d, const List *news)
 		const TkNewName *name = (const TkNewName *) lfirst(each);
 
 		if (name->everywhere != NULL)
-			tk_remember_entry(d, TK_ANY_TABLE, name->name, (TkNameEntry) {name->everywhere, false});
+			tk_remember_entry(d, TK_ANY_TABLE, name->name, name->everywhere, false);
 		foreach(lc, name->originals)
 			tk_remember_original(d, name->name, lfirst(lc));
 	}

@@ -30,7 +30,9 @@ extern List *tk_add_hidden_columns(List *news, const TkNamedTable *table, const 
 extern List *tk_add_masks_of_table(List *news, const TkDefinition *d, const char *name, const List *columns,
 								   const List *masks);
 
-/* Adds the generated columns that "relid" has beyond the sent columns of a table: itself, or one that it inherits from. */
+/*
+ * Adds the generated columns that "relid" has beyond the sent columns of a table: itself, or one that it inherits from.
+ */
 extern List *tk_add_unsent_generated(List *news, const TkDefinition *d, const List *sent, Oid relid);
 
 /* Is this column's name among the TkNewNames, and wasn't hidden until now? */

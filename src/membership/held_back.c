@@ -39,7 +39,8 @@ PG_FUNCTION_INFO_V1(tk_relay_follow_excluded);
 
 /* A job may fill reports_tmp, which "exclude" matches, and then give it the name under which it is to be sent. */
 static bool
-ends_exclusion(const List *pipelines, const char *old_schema, const char *old_name, const char *schema, const char *name)
+ends_exclusion(const List *pipelines, const char *old_schema, const char *old_name, const char *schema,
+			   const char *name)
 {
 	const ListCell *lc;
 
@@ -63,8 +64,9 @@ tk_follow_excluded(const TkDefinition *d, const TkTouched *table)
 	if ((table->partition && !d->routing.leaves) || !tk_name_matches(d->patterns.exclude, table->schema, table->name))
 		return;
 	tk_remember_excluded(table->schema, table->name, table->dropped ? table->columns : tk_column_names(table->relid));
-	if (!table->dropped && !ends_exclusion(list_make1(unconstify(TkDefinition *, d)), table->schema, table->name, schema, name))
-		tk_remember_row_source(schema, name, (TkRowSource) {.table = psprintf("%s.%s", table->schema, table->name)});
+	if (!table->dropped &&
+		!ends_exclusion(list_make1(unconstify(TkDefinition *, d)), table->schema, table->name, schema, name))
+		tk_remember_row_source(schema, name, psprintf("%s.%s", table->schema, table->name), NULL);
 }
 
 /*
@@ -83,7 +85,7 @@ tk_relay_follow_excluded(PG_FUNCTION_ARGS)
 
 	tk_begin_section(&saved);
 	if (!ends_exclusion(tk_definitions_at_home(), old_schema, old_name, schema, name))
-		tk_remember_row_source(schema, name, (TkRowSource) {.table = psprintf("%s.%s", old_schema, old_name)});
+		tk_remember_row_source(schema, name, psprintf("%s.%s", old_schema, old_name), NULL);
 	tk_end_section(&saved);
 	PG_RETURN_VOID();
 }
@@ -107,13 +109,17 @@ tk_follow_derived(const TkDefinition *d, Oid relid)
 		if (tk_spells_out_table(d, relid, original) || tk_was_sent_by_lost(d->name, relid))
 			continue;
 		if (tk_is_excluded_name(d, source))
-			tk_remember_row_source(schema, name, (TkRowSource) {.table = source});
+			tk_remember_row_source(schema, name, source, NULL);
 		else if (original->is_filtered)
-			tk_remember_row_source(schema, name, (TkRowSource) {source, d->name});
+			tk_remember_row_source(schema, name, source, d->name);
 		else if (!tk_publishes_table(d, get_relname_relid(original->name, get_namespace_oid(original->schema, true))))
 		{
 			foreach(lc, tk_list_row_sources(original->schema, original->name))
-				tk_remember_row_source(schema, name, *(const TkRowSource *) lfirst(lc));
+			{
+				const TkRowSource *passed = (const TkRowSource *) lfirst(lc);
+
+				tk_remember_row_source(schema, name, passed->table, passed->filtered_by);
+			}
 		}
 	}
 }
@@ -122,9 +128,10 @@ tk_follow_derived(const TkDefinition *d, Oid relid)
 static bool
 escapes_filter(const TkDefinition *d, Oid relid, const TkRowSource *source)
 {
+	Jsonb	   *kept = d->pipeline_id != 0 ? tk_find_selection(d, relid) : tk_no_options();
+
 	return strcmp(source->filtered_by, d->name) == 0 && strcmp(source->table, tk_name_for_memory(relid)) != 0 &&
-		!tk_has_option(tk_add_ruled_options(d, relid, d->pipeline_id != 0 ? tk_find_selection(d, relid) : tk_no_options()),
-					   "where");
+		!tk_has_option(tk_add_ruled_options(d, relid, kept), "where");
 }
 
 static const char *
@@ -155,7 +162,8 @@ tk_has_hidden_rows(const TkDefinition *d, Oid relid, TkWarning *warning)
 		warning->reason = psprintf("table %s is not sent, because it may have the rows of table %s, which %s",
 								   tk_qualified_name(relid), source->table,
 								   is_filtered ? "has the option where" : "is excluded");
-		warning->hint = psprintf("If the table is to stay out, %s. Otherwise %s.", tk_propose_pattern(d, "exclude", relid),
+		warning->hint = psprintf("If the table is to stay out, %s. Otherwise %s.",
+								 tk_propose_pattern(d, "exclude", relid),
 								 propose_sending(d, relid, is_filtered ? "<options>" : NULL));
 		return true;
 	}

@@ -19,7 +19,9 @@ extern void tk_follow_excluded(const TkDefinition *d, const TkTouched *table);
 /* The table is new to the pipeline.  Remembers the excluded and filtered tables from which it is derived. */
 extern void tk_follow_derived(const TkDefinition *d, Oid relid);
 
-/* Must the table stay out, because it may have the rows of such a table?  Then sets a given warning's reason and hint. */
+/*
+ * Must the table stay out, because it may have the rows of such a table?  Then sets a given warning's reason and hint.
+ */
 extern bool tk_has_hidden_rows(const TkDefinition *d, Oid relid, TkWarning *warning);
 
 /* The same for a scratch table that would be sent only because of a pattern, or a publication of many tables */

@@ -119,7 +119,9 @@ mark_as_waiting(const TkDefinition *d, Oid relid)
 	tk_protect(d, relid, tk_merge_options(entry != NULL ? entry->options : tk_no_options(), tk_make_unknown_selection()));
 }
 
-/* The table gets the mark even if it isn't published or selected yet, because a RENAME or ALTER PUBLICATION may come. */
+/*
+ * The table gets the mark even if it isn't published or selected yet, because a RENAME or ALTER PUBLICATION may come.
+ */
 static void
 hide_from_publication(const TkDefinition *d, Oid relid)
 {

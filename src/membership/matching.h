@@ -37,8 +37,8 @@ extern void tk_join_like_lost(const TkDefinition *d, Oid relid);
 extern bool tk_is_held_back(const TkDefinition *d, Oid relid, TkWarning *warning);
 
 /*
- * DDL has created or altered the table.  Returns whether it must stay out (held_back.h), and takes it out if it has just
- * come in.  is_new: the pipeline hasn't sent it before this command, and it has a new name.
+ * DDL has created or altered the table.  Returns whether it must stay out (held_back.h), and takes it out if it has
+ * just come in.  is_new: the pipeline hasn't sent it before this command, and it has a new name.
  */
 extern bool tk_hold_back_new_table(const TkDefinition *d, Oid relid, bool is_new);
 

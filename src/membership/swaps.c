@@ -615,7 +615,8 @@ follow_arrival(const TkDefinition *d, const TkTouched *table, bool arrived)
 	bool		joined;
 
 	/* A scratch table takes over no topic, not even that which an earlier one of its name has had. */
-	if (tk_hold_back_new_table(d, relid, table->created) && (!will_take_over(d, relid) || tk_is_scratch_table(d, relid, NULL)))
+	if (tk_hold_back_new_table(d, relid, table->created) &&
+		(!will_take_over(d, relid) || tk_is_scratch_table(d, relid, NULL)))
 	{
 		if (arrived && !tk_has_hidden_rows(d, relid, NULL))
 			(void) tk_tell_of_scratch_table(d, relid);
@@ -768,7 +769,10 @@ hold_up_renamed(const TkDefinition *d, const List *touched)
 	tk_hold_up_together(d, waits ? list_concat(joining, leaving) : joining);
 }
 
-/* A name that no successor is expected to take needs no kept masks.  Otherwise each detached partition would leave some. */
+/*
+ * A name that no successor is expected to take needs no kept masks.  Otherwise each detached partition would leave
+ * some.
+ */
 static void
 forget_masks_of_free_names(const TkDefinition *d, const List *touched)
 {

@@ -70,11 +70,11 @@ tk_list_row_sources(const char *schema, const char *name)
 }
 
 void
-tk_remember_row_source(const char *schema, const char *name, TkRowSource source)
+tk_remember_row_source(const char *schema, const char *name, const char *table, const char *filtered_by)
 {
-	TkCell		of_root = TK_CELL("root", CStringGetTextDatum(source.table));
+	TkCell		of_root = TK_CELL("root", CStringGetTextDatum(table));
 	TkCell		derived = TK_CELL("is_derived", BoolGetDatum(true));
-	TkCell		filter = {"filtered_by", source.filtered_by ? tk_make_name(source.filtered_by) : 0, !source.filtered_by};
+	TkCell		filter = {"filtered_by", filtered_by ? tk_make_name(filtered_by) : 0, !filtered_by};
 
 	if (tk_find_row(DETACHED, TK_CELLS(NAMED(schema, name), of_root, derived, filter)) == NULL)
 		tk_insert_row(DETACHED, TK_CELLS(NAMED(schema, name), of_root, derived, filter));
@@ -94,7 +94,11 @@ tk_remember_detach(Oid relid, Oid parent)
 		get_rel_persistence(relid) == RELPERSISTENCE_TEMP || !OidIsValid(tk_own_table(DETACHED)))
 		return;
 	foreach(lc, tk_list_row_sources(root_schema, root_name))
-		tk_remember_row_source(name_schema(relid), get_rel_name(relid), *(const TkRowSource *) lfirst(lc));
+	{
+		const TkRowSource *source = (const TkRowSource *) lfirst(lc);
+
+		tk_remember_row_source(name_schema(relid), get_rel_name(relid), source->table, source->filtered_by);
+	}
 	known = list_former_roots(relid);
 	foreach(lc, lappend(list_former_roots(root), psprintf("%s.%s", root_schema, root_name)))
 	{

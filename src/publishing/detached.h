@@ -19,7 +19,7 @@ typedef struct TkRowSource
 } TkRowSource;
 
 /* These store and return the TkRowSources of the table with this name, which needn't exist yet. */
-extern void tk_remember_row_source(const char *schema, const char *name, TkRowSource source);
+extern void tk_remember_row_source(const char *schema, const char *name, const char *table, const char *filtered_by);
 extern List *tk_list_row_sources(const char *schema, const char *name);
 
 /* The table has just left this parent. */

@@ -128,7 +128,9 @@ judge_table(Search *search, const char *schema, const TkBaseName *base, const Li
 		(strcmp(schema, search->schema) == 0 && strcmp(base->name, search->name) == 0))
 		return;
 	original = palloc(sizeof(TkOriginalTable));
-	*original = (TkOriginalTable) {.schema = schema,.name = base->name,.adds_word = base->adds_word || of_schema->adds_word};
+	original->schema = schema;
+	original->name = base->name;
+	original->adds_word = base->adds_word || of_schema->adds_word;
 	original->is_filtered = options != NULL && tk_has_option(options, "where") &&
 		!tk_has_same_option(options, tk_make_unknown_selection(), "where");
 	search->found = lappend(search->found, original);
@@ -299,11 +301,13 @@ tk_remember_excluded(const char *schema, const char *name, const List *columns)
 {
 	TkCell		of_table = TK_CELL("table", tk_make_name(name));
 	TkCell		of_schema = TK_CELL("schema", tk_make_name(schema));
+	TkCell		of_server = {.column = "source_oid",.isnull = true};
+	TkCell		seen = TK_CELL("seen_at", TimestampTzGetDatum(GetCurrentTimestamp()));
+	TkCell		names = TK_CELL("columns", PointerGetDatum(strlist_to_textarray(unconstify(List *, columns))));
 	ListCell   *lc;
 
 	forget_old_tables();
-	foreach(lc, tk_find_rows(EXCLUDED, TK_CELLS(of_table, of_schema, {.column = "source_oid",.isnull = true})))
+	foreach(lc, tk_find_rows(EXCLUDED, TK_CELLS(of_table, of_schema, of_server)))
 		(void) tk_delete_row(lfirst(lc));
-	tk_insert_row(EXCLUDED, TK_CELLS(of_table, of_schema, TK_CELL("seen_at", TimestampTzGetDatum(GetCurrentTimestamp())),
-									 TK_CELL("columns", PointerGetDatum(strlist_to_textarray(unconstify(List *, columns))))));
+	tk_insert_row(EXCLUDED, TK_CELLS(of_table, of_schema, seen, names));
 }

@@ -88,7 +88,8 @@ tk_check_not_excluded(const TkDefinition *d, Oid relid)
 void
 tk_check_not_included(const TkDefinition *d, Oid relid)
 {
-	if (tk_is_wanted_by_patterns(d, relid) && tk_is_table_of(relid, d->owner) && tk_find_scratch_original(d, relid) == NULL)
+	if (tk_is_wanted_by_patterns(d, relid) && tk_is_table_of(relid, d->owner) &&
+		tk_find_scratch_original(d, relid) == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("table %s matches the option include of pipeline \"%s\"", tk_qualified_name(relid), d->name),

@@ -3,9 +3,9 @@
  *	  Decides the mask of each column of a table, for the worker and for sessions.
  *
  * tk_decide_masks() is the only function that knows the precedence: the options columns, mask and column_rules, and
- * then the hidden names.  A kept mask is the least that a column gets from these.  It runs when a table is described, and never for a row.  Its callers differ only in their
- * sources: sessions take today's catalog, decode/masks.c also that of a change's time, and changes/ruled_names.c the
- * names from before a command.
+ * then the hidden names.  A kept mask is the least that a column gets from these.  It runs when a table is described,
+ * and never for a row.  Its callers differ only in their sources: sessions take today's catalog, decode/masks.c also
+ * that of a change's time, and changes/ruled_names.c the names from before a command.
  *
  * A publication decides whether the rows of a partition come under its own name or under that of its root.  A rule for
  * public.users.email must hold in both cases, so rules know a table by the names of its ancestors too.

@@ -91,7 +91,10 @@ enter(HTAB *entries, const char *pipeline, const char *table, const char *column
 	NameEntry  *entry = search(entries, pipeline, table, column, HASH_ENTER, found);
 
 	if (!*found)
-		*entry = (NameEntry) {.key = entry->key};
+		*entry = (NameEntry)
+	{
+		.key = entry->key
+	};
 	return entry;
 }
 
@@ -123,7 +126,10 @@ read_original(const TkRow *row, const TkMask *mask)
 
 	for (int i = 0; i < ArrayGetNItems(ARR_NDIM(array), ARR_DIMS(array)); i++)
 		columns = lappend_int(columns, ((const int32 *) ARR_DATA_PTR(array))[i]);
-	*original = (TkOriginal) {tk_get_text(row, "table"), columns, mask, read_kind(row) == KIND_GUESS};
+	original->stem = tk_get_text(row, "table");
+	original->columns = columns;
+	original->mask = mask;
+	original->is_guess = read_kind(row) == KIND_GUESS;
 	return original;
 }
 
@@ -272,7 +278,8 @@ tk_recall_entry(const TkDefinition *d, const char *table, const char *column)
 		return NULL;
 	mask = found->entry.mask != NULL ? tk_copy_mask(found->entry.mask, "") : NULL;
 	entry = palloc(sizeof(TkNameEntry));
-	*entry = (TkNameEntry) {mask, found->entry.is_kept};
+	entry->mask = mask;
+	entry->is_kept = found->entry.is_kept;
 	if (mask != NULL)
 		mask->column = tk_copy_name(column);
 	return entry;
@@ -330,10 +337,10 @@ tk_forget_entry(const TkDefinition *d, const char *table, const char *column)
 }
 
 void
-tk_remember_entry(const TkDefinition *d, const char *table, const char *column, TkNameEntry entry)
+tk_remember_entry(const TkDefinition *d, const char *table, const char *column, const TkMask *mask, bool is_kept)
 {
 	tk_forget_entry(d, table, column);
-	insert_row(d, table, column, entry.mask, entry.is_kept ? KIND_KEPT : 0, NULL);
+	insert_row(d, table, column, mask, is_kept ? KIND_KEPT : 0, NULL);
 }
 
 void

@@ -56,7 +56,8 @@ extern const List *tk_recall_originals(const TkDefinition *d, const char *column
 extern List *tk_list_remembering_pipelines(void);
 
 /* These replace an entry or delete it, add an original, and begin or end the guessing. */
-extern void tk_remember_entry(const TkDefinition *d, const char *table, const char *column, TkNameEntry entry);
+extern void tk_remember_entry(const TkDefinition *d, const char *table, const char *column, const TkMask *mask,
+							  bool is_kept);
 extern void tk_forget_entry(const TkDefinition *d, const char *table, const char *column);
 extern void tk_remember_original(const TkDefinition *d, const char *column, const TkOriginal *original);
 extern void tk_remember_guessing(const TkDefinition *d, bool guesses);

@@ -61,13 +61,15 @@ tk_digest_column_name(const char *column)
 TkOriginal
 tk_describe_original(const char *table, const List *columns)
 {
+	TkOriginal	original = {.stem = tk_find_stem(table)};
 	List	   *digests = NIL;
 	const ListCell *lc;
 
 	foreach(lc, columns)
 		digests = lappend_int(digests, tk_digest_column_name(lfirst(lc)));
 	list_sort(digests, list_int_cmp);
-	return (TkOriginal) {.stem = tk_find_stem(table),.columns = digests};
+	original.columns = digests;
+	return original;
 }
 
 /* Returns how many of the first digests are among the second.  Both lists are sorted. */
@@ -206,7 +208,9 @@ recall_name(TkNamedTable *table, const char *name, const char *column, TkRecalle
 {
 	const TkNameEntry *entry = find_entry(table, name);
 
-	*found = (TkRecalledMask) {.mask = entry != NULL ? entry->mask : NULL,.is_of_table = entry != NULL};
+	found->mask = entry != NULL ? entry->mask : NULL;
+	found->is_of_table = entry != NULL;
+	found->is_guess = false;
 	if (entry != NULL || !tk_is_hidden_name(table->d, name))
 		return entry != NULL;
 	describe_table(table);
@@ -243,7 +247,8 @@ tk_find_mask_of_name(TkNamedTable *table, const char *column)
 		if (tk_recall_originals(table->d, base) != NIL && recall_name(table, base, column, &found))
 			return found;
 	}
-	if (is_guessed_secret(table, column))
-		return (TkRecalledMask) {.mask = &omit,.is_guess = true};
-	return (TkRecalledMask) {0};
+	found.is_of_table = false;
+	found.is_guess = is_guessed_secret(table, column);
+	found.mask = found.is_guess ? &omit : NULL;
+	return found;
 }

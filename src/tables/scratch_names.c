@@ -97,7 +97,9 @@ split_name(const char *name, Words *result)
 			continue;
 		while (continues_word(name + i))
 			i++;
-		result->words[result->n++] = (Word) {start, i, classify_word(name + start, i - start)};
+		result->words[result->n].start = start;
+		result->words[result->n].end = i;
+		result->words[result->n++].kind = classify_word(name + start, i - start);
 	}
 }
 

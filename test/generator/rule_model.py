@@ -118,7 +118,8 @@ class Model:
         """A kept mask is the least that a column gets. A mask that only repeats it doesn't come before the rules."""
         own, kept = self.find_own_mask(table, column), self.find_kept_mask(table, column)
         pattern, ruled = self.find_rule(table, column)
-        return choose_stricter(kept, own if own and own != kept else ruled if pattern else table.named.get(column, CLEAR))
+        otherwise = ruled if pattern else table.named.get(column, CLEAR)
+        return choose_stricter(kept, own if own and own != kept else otherwise)
 
     def has_usable_key(self, table):
         return self.find_mask(table, table.key) in (CLEAR, "hash")
