@@ -444,7 +444,8 @@ sub leave_state_of_2_0
 
 	query($node, <<'SQL');
 CREATE SCHEMA modern
-	CREATE TABLE clients (id int PRIMARY KEY, iban text, nickname text)
+	CREATE TABLE clients (id int PRIMARY KEY, iban text, nickname text, name text)
+	CREATE TABLE emptied_old (id int PRIMARY KEY)
 	CREATE TABLE emptied (id int PRIMARY KEY)
 	CREATE TABLE rebuilt (id int PRIMARY KEY)
 	CREATE TABLE given_up (id int PRIMARY KEY)
@@ -456,12 +457,12 @@ INSERT INTO modern.rebuilt VALUES (1), (2);
 SQL
 	create_pipeline($node, $name, options => {
 			include => 'modern\..*', exclude => 'modern\.logins', topic_partitions => 1,
-			tables  => { 'modern.clients' => { mask => { iban => 'omit', nickname => 'omit' } } } });
+			tables  => { 'modern.clients' => { mask => { map { $_ => 'omit' } qw(iban nickname name) } } } });
 	query($node, <<"SQL");
 SET client_min_messages = error;
 DELETE FROM modern.rebuilt WHERE id = 1;
 CALL kafka.rebuild('$name', 'modern.rebuilt');
-CREATE TABLE modern.guests (id int PRIMARY KEY, iban text, nickname text);
+CREATE TABLE modern.guests (id int PRIMARY KEY, iban text, nickname text, iban2 text);
 SELECT kafka.unmask('$name', 'modern.guests', '{nickname}');
 DROP TABLE modern.given_up;
 SELECT kafka.alter_pipeline('$name', '{"include": "modern[.][^g].*|modern[.]guests"}');
@@ -486,16 +487,17 @@ sub continue_state_of_2_0
 SET client_min_messages = error;
 CALL kafka.resume('$name');
 CREATE TABLE modern.given_up (id int PRIMARY KEY);
-CREATE TABLE modern.staff (id int PRIMARY KEY, iban text);
-INSERT INTO modern.staff VALUES (1, 'secret');
-INSERT INTO modern.guests VALUES (1, 'secret', 'clear');
+CREATE TABLE modern.staff (id int PRIMARY KEY, iban text, name text, iban_new text);
+INSERT INTO modern.staff VALUES (1, 'secret', 'secret', 'secret');
+INSERT INTO modern.guests VALUES (1, 'secret', 'clear', 'clear');
 SQL
 	settle($node, $name);
 	is_deeply([ values_of('after', map { consume("$name.modern.$_") } qw(staff guests)) ],
-		[ { id => 1 }, { id => 1, nickname => 'clear' } ], 'a hidden name stays hidden, and a revealed column revealed');
+		[ { id => 1 }, { id => 1, nickname => 'clear', iban2 => 'clear' } ],
+		'a hidden name keeps its reach, even a common one, and a column that was sent stays so');
 	is(query($node, "$list_tables WHERE pipeline = '$name'"),
-		join(' ', map {"modern.$_"} qw(clients emptied guests rebuilt staff)),
-		'neither the detached partition joins, nor a table whose name has left "include"');
+		join(' ', map {"modern.$_"} qw(clients emptied emptied_old guests rebuilt staff)),
+		'a scratch table stays, and neither the detached partition joins nor a table whose name has left "include"');
 	wait_until { !query($node, "SELECT count(*) FROM kafka.warnings WHERE pipeline = '$name' AND kind = 'truncated'") }
 	'the repair that 2.0 has owed';
 	is(verify($node, $name, 'modern.emptied'), 'equal: ', 'the repair has deleted the truncated key');
