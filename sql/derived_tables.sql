@@ -87,8 +87,9 @@ ALTER TABLE sessions_3 ADD token text;
 CREATE TABLE tenant_2.sessions (LIKE tenant_1.sessions INCLUDING ALL);
 CREATE TABLE sessions_4 (id int PRIMARY KEY, topic text, speaker text);
 CREATE TABLE tickets (LIKE sessions INCLUDING ALL);
+CREATE TABLE sessions_bkp (token text PRIMARY KEY);
 SELECT * FROM fate('sessions', 'sessions_old', 'sessions_2027', 'backup.sessions', 'sessions_3', 'tenant_2.sessions',
-	'sessions_4', 'tickets');
+	'sessions_4', 'tickets', 'sessions_bkp');
 
 -- The rows stay excluded under any name, in a further copy, and after their table has gone.
 ALTER TABLE sessions_old RENAME TO visits;

@@ -31,8 +31,11 @@ CREATE TABLE products (id int PRIMARY KEY, name text, holder text, "SSN" text);
 CREATE TABLE customers (LIKE users INCLUDING ALL, plan text);
 CREATE TABLE users_2027 (id int PRIMARY KEY, name text, email text, city text);
 CREATE TABLE users_2028 (id int PRIMARY KEY, name text, score int);
+CREATE TABLE users_backup (id int PRIMARY KEY, name text);
+SELECT kafka.add_table('regress_reach', 'users_backup');
 CREATE TABLE wallets (LIKE cards INCLUDING ALL);
-SELECT * FROM hidden('products', 'customers', 'users_2027', 'users_2028', 'wallets');
+CREATE TABLE brands (id int PRIMARY KEY, name text);
+SELECT * FROM hidden('products', 'customers', 'users_2027', 'users_2028', 'users_backup', 'wallets', 'brands');
 
 -- A copy from before a migration is reached, and a column that is sent stays so when its name is hidden elsewhere.
 ALTER TABLE users ADD born date;
@@ -40,12 +43,21 @@ CREATE TABLE members (id int PRIMARY KEY, name text, ssn text, email text, email
 SELECT kafka.set_table('regress_reach', 'users', '{"mask": {"city": "omit"}}');
 SELECT * FROM hidden('users', 'members');
 
+CREATE TABLE teams (id int PRIMARY KEY, title text, a int, b int, c int);
+CREATE TABLE teams_2 (id int PRIMARY KEY, title text);
+SELECT kafka.set_table('regress_reach', 'teams', '{"mask": {"title": "omit"}}');
+SELECT * FROM hidden('teams', 'teams_2');
+
 -- A renamed column that was sent in clear stays so, unless its own table has hidden the name.
 ALTER TABLE shops RENAME title TO name;
 ALTER TABLE shops RENAME tax_number TO ssn;
 ALTER TABLE products DROP "SSN";
 ALTER TABLE products RENAME holder TO ssn;
 SELECT * FROM hidden('shops', 'products');
+CREATE TABLE clubs (id int PRIMARY KEY, label text, a int, b int, c int);
+SELECT kafka.set_table('regress_reach', 'teams', '{"mask": {"id": "hash"}}');
+ALTER TABLE clubs RENAME label TO title;
+SELECT * FROM hidden('teams', 'clubs');
 
 -- A name that only adds a scratch word or digits is sent like its base. Other names are not.
 ALTER TABLE users ADD email_new text, ADD "oldEmail" text, ADD _pgroll_new_name text, ADD ssn_2 text, ADD id_tmp int,

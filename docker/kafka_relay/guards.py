@@ -66,7 +66,7 @@ class State:
     options: Options = field(default_factory=dict)
     tables: dict[str, Table] = field(default_factory=dict)
     table_options: dict[str, Options] = field(default_factory=dict)
-    kept_masks: dict[str, list[str]] = field(default_factory=dict)
+    kept_masks: dict[str, Options] = field(default_factory=dict)
     snapshots: set[str] = field(default_factory=set)
     warnings: dict[str, tuple[str, str]] = field(default_factory=dict)  # kind and reason, by the version of the row
     keys: dict[str, Keys] = field(default_factory=dict)

@@ -8,6 +8,7 @@ the options, and no address. With them each difference needs a code.
 The heir inherits each mask that the file lacks, so the changes in the slot get the stricter one. If the file allows it,
 such a mask is lifted when these changes have been sent.
 """
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
@@ -115,7 +116,7 @@ def has_lost_address(session: Session) -> bool:
                             "WHERE is_current AND note ->> 'address' = (SELECT kafka.relay_note_address())"))
 
 
-def lift_masks(step: PipelineStep, masks: dict[str, list[str]]) -> None:
+def lift_masks(step: PipelineStep, masks: Mapping[str, Collection[str]]) -> None:
     """Gives these columns of each table the file's masks, if any, in place of the inherited ones."""
     state = read_state(step.session, step.name)
     given = {step.find_table(name): options for name, options in step.options.get("tables", {}).items()}

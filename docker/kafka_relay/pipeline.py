@@ -58,6 +58,13 @@ SELECT "table"::text, "column", sent_as, mask, pattern,
     CASE sent_as WHEN 'clear' THEN 'Infinity' ELSE kafka.rank_mask(coalesce(mask, '"omit"'))::float8 END
 FROM kafka.pipeline_columns WHERE pipeline = %s"""
 
+# add_table() sets these options anew.
+FIND_KEPT_SELECTION = """
+SELECT jsonb_object_agg(key, value) FROM kafka.pipeline_table t JOIN kafka.pipeline USING (pipeline_id),
+    jsonb_each(t.options)
+WHERE name = %s AND "table" = %s::regclass AND key IN ('columns', 'where', 'operations') AND value <> '"unknown"'
+"""
+
 FIND_RULE = """
 SELECT min(number) FROM unnest(%s::text[]) WITH ORDINALITY r (pattern, number),
     pg_class c JOIN pg_namespace n ON n.oid = relnamespace
@@ -79,9 +86,10 @@ def split_hold(exclude: str | list[str] | None) -> tuple[str | list[str] | None,
 
 def read_state(session: Session, name: str) -> State:
     state = State(session.fetch("SELECT options FROM kafka.pipeline WHERE name = %s", name) or {})
-    for table, *facts in session.run(
-            'SELECT "table"::text, topic, key, filter FROM kafka.pipeline_tables WHERE pipeline = %s ORDER BY 1', name):
-        state.tables[table] = Table(*facts)
+    for table, kept, *facts in session.run(
+            'SELECT "table"::text, kafka.list_kept_masks(pipeline, "table"), topic, key, filter '
+            "FROM kafka.pipeline_tables WHERE pipeline = %s ORDER BY 1", name):
+        state.tables[table], state.kept_masks[table] = Table(*facts), kept
     for table, column, *facts in session.run(LIST_SENT_COLUMNS, name):
         if table in state.tables:
             state.tables[table].columns[column] = Column(*facts)
@@ -89,7 +97,7 @@ def read_state(session: Session, name: str) -> State:
             'SELECT "table"::text, t.options, kafka.list_kept_masks(name, "table") FROM kafka.pipeline_table t '
             "JOIN kafka.pipeline USING (pipeline_id) WHERE name = %s AND dropped_at IS NULL ORDER BY 1", name):
         state.table_options[table] = options
-        state.kept_masks[table] = list(kept)
+        state.kept_masks[table] = kept
     state.snapshots = set(session.fetch_list(
         'SELECT "table"::regclass::text FROM kafka.snapshot JOIN kafka.pipeline USING (pipeline_id) '
         "WHERE name = %s AND finished_at IS NULL AND NOT cancelled", name))
@@ -334,10 +342,19 @@ class PipelineStep:
                 raise Problem(f"{node.place} names the table {name}, of which the relay has no copy",
                               hint=self.propose_table(name) or 'If the source lacks the table, or the patterns don\'t '
                                                                'match it, remove it from "tables".')
+            if table not in state.tables and self.is_held_back(table):
+                kept = self.session.fetch(FIND_KEPT_SELECTION, self.name, table) or {}
+                run_at(self.session, node, kept | (wanted or {}), "SELECT kafka.add_table(%s, %s::regclass, %s)",
+                       self.name, table)
+                continue
             changes = self.find_table_changes(table, earlier, wanted or {}, state)
             lines += [f"{key} of table {table}: {show(value)}" for key, value in changes.items()]
             self.alter_table(table, node, changes, state)
         return lines
+
+    def is_held_back(self, table: str) -> bool:
+        """A derived table joins when "tables" names it, as it would in a new pipeline."""
+        return any((row.item, row.kind) == (f"table {table}", "held_back") for row in self.run_check({}))
 
     def alter_table(self, table: str, node: Node, changes: Options, state: State) -> None:
         # set_table() only adds masks.
@@ -398,9 +415,12 @@ class PipelineStep:
             present = make_resets(of_tables.get(table, {})) | options
             lines += [f"{key} of table {table}: {show(value)}" for key, value in omit(present, ["mask"]).items()
                       if value != given.get(key)]
-            lines += [f'{"kept mask" if column in state.kept_masks[table] else "mask"} of column "{column}" of table '
-                      f"{table}: {show(mask)}" for column, mask in options.get("mask", {}).items()
+            lines += [f'mask of column "{column}" of table {table}: {show(mask)}'
+                      for column, mask in omit(options.get("mask", {}), state.kept_masks[table]).items()
                       if mask != (given.get("mask") or {}).get(column)]
+        lines += [f'kept mask of column "{column}" of table {table}: {show(mask)}'
+                  for table, masks in state.kept_masks.items() for column, mask in masks.items()
+                  if mask != (of_tables.get(table, {}).get("mask") or {}).get(column)]
         return lines
 
     def has_failed(self) -> bool:

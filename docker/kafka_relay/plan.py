@@ -190,6 +190,7 @@ class Plan:
             if step.exists:
                 yield from self.describe_warnings(before, after, outcome.repaired)
         yield from (f"+ topic {topic}" for topic in list_topics(outcome, "new_topic") if topic not in gone)
+        yield from (f"= {row.found}" for row in outcome.rows if row.kind == "held_back")
         origin = "SQL or by a former rule" if "table_rules" in before.options else "SQL"
         yield from (f"= set by {origin}, and stays: {line}" for line in outcome.set_by_sql)
         yield from describe_old_defaults(outcome.old_defaults)

@@ -78,7 +78,8 @@ class Outcome:
 
     def list_planned_tables(self, states: tuple[str, ...] = ("ok",)) -> list[str]:
         return list(dict.fromkeys(row.item.removeprefix("table ") for row in self.rows
-                                  if row.item.startswith("table ") and row.state in states))
+                                  if row.item.startswith("table ") and row.state in states
+                                  and row.kind != "held_back"))
 
 
 def list_planned_outboxes(step: PipelineStep, planned: list[str]) -> list[str]:
@@ -269,7 +270,7 @@ class Trial:
                     outcome.rows = outcome.step.run_check({})
                 elif is_whole:
                     outcome.rows = [row for row in outcome.step.run_check({})
-                                    if row.item in ("erasure", "existing topics")]
+                                    if row.item in ("erasure", "existing topics") or row.kind == "held_back"]
         self.compare_pipelines()
         self.objections += map(object_to_lacking, list_lacking(self.session, self.settings))
 

@@ -180,7 +180,10 @@ must_keep_mask(const Former *former, const FirstMasks *first, const TkColumnMask
 		!lapses(former, former->lapse, then);
 }
 
-/* A column that was sent in clear stays so under its new name, unless its own table has hidden that name. */
+/*
+ * A column that was sent in clear stays so after a RENAME COLUMN, unless its own table has hidden its name.  That holds
+ * for the other columns too, because the table may have all columns of an original from then on.
+ */
 static void
 keep_clear(const TkDefinition *d, Oid relid, const char *column)
 {
@@ -219,7 +222,7 @@ keep_hidden(const Former *former)
 		bool		is_left_to_name = now->origin == TK_BY_NAME && then->origin != TK_BY_NAME;
 		const TkMask *keeps = NULL;
 
-		if (then->mask == NULL && now->origin == TK_BY_NAME && strcmp(then->name, now->name) != 0)
+		if (then->mask == NULL && now->origin == TK_BY_NAME && former->sources.former_columns != NIL)
 			keep_clear(d, relid, now->name);
 
 		/* The option columns follows its columns by itself. */
@@ -308,14 +311,17 @@ tk_keep_renamed_column_hidden(const TkDefinition *d, Oid relid, const char *from
 
 	foreach(each, formers)
 	{
-		const Former *former = (const Former *) lfirst(each);
+		Former	   *former = (Former *) lfirst(each);
+		List	   *names = NIL;
 
 		replaces_key = replaces_key || replaces_key_column(d, former->sources.relid, to);
 		foreach(lc, former->columns)
 		{
 			if (strcmp(((TkColumnMask *) lfirst(lc))->name, to) == 0)
 				((TkColumnMask *) lfirst(lc))->name = pstrdup(from);
+			names = lappend(names, ((TkColumnMask *) lfirst(lc))->name);
 		}
+		former->sources.former_columns = names;
 	}
 	foreach(each, formers)
 		((Former *) lfirst(each))->lapse = replaces_key ? LAPSE_WHOLE_TABLE : LAPSE_NONE;

@@ -376,6 +376,18 @@ report_unsent(const TkPlannedPipeline *pipeline, const TkWarning *warning)
 	row->kind = tk_warning_name(warning->kind);
 }
 
+/* The kind of the row of a derived table that no pattern sends (membership/held_back.c) */
+#define HELD_BACK "held_back"
+
+/* Reports such a table as one that is in order, and returns true. */
+static bool
+report_held_back(const TkPlannedPipeline *pipeline, const TkWarning *warning)
+{
+	tk_report_row(pipeline->report, name_item(warning->table), TK_CHECK_OK, warning->reason,
+				  warning->hint)->kind = HELD_BACK;
+	return true;
+}
+
 static const TkDefinition *
 find_definition(const Candidate *table)
 {
@@ -420,16 +432,10 @@ report_if_held_back(const Candidate *table)
 		 (table->reason == REASON_PUBLISHED && JB_ROOT_COUNT(tk_chosen_options(pipeline->choices, table->relid)) == 0)) &&
 		(tk_has_hidden_rows(&pipeline->d, table->relid, &warning) ||
 		 tk_is_excluded_with_root(&pipeline->d, table->relid, &warning)))
-	{
-		(void) tk_report_row(pipeline->report, name_item(table->relid), TK_CHECK_OK, warning.reason, warning.hint);
-		return true;
-	}
+		return report_held_back(pipeline, &warning);
 	if (table->reason == REASON_MATCHED && !tk_has_hidden_rows(d, table->relid, NULL) &&
 		tk_is_scratch_table(d, table->relid, &warning))
-	{
-		(void) tk_report_row(pipeline->report, name_item(table->relid), TK_CHECK_OK, warning.reason, warning.hint);
-		return true;
-	}
+		return report_held_back(pipeline, &warning);
 	if (table->reason != REASON_MATCHED || !pipeline->keeps_tables)
 		return false;
 	tk_begin_privileged(&saved);
@@ -440,6 +446,8 @@ report_if_held_back(const Candidate *table)
 		(void) tk_report_row(pipeline->report, name_item(table->relid), TK_CHECK_OK, warning.reason, warning.hint);
 	else if (held)
 		report_unsent(pipeline, &warning);
+	if (held && tk_has_hidden_rows(d, table->relid, NULL))
+		((TkReportRow *) llast(pipeline->report->rows))->kind = HELD_BACK;
 	return held;
 }
 

@@ -113,6 +113,25 @@ is_singled_out(const TkNamedTable *table, const TkColumnMask *column)
 	return column->origin != TK_BY_NAME;
 }
 
+/*
+ * Has the table only a few columns of an original of this name?  users_backup (id, name) must not become an original
+ * itself, because it would reach every table with these two columns.
+ */
+static bool
+is_excerpt(const TkDefinition *d, const TkOriginal *table, const char *column)
+{
+	const ListCell *lc;
+
+	foreach(lc, tk_recall_originals(d, column))
+	{
+		const TkOriginal *original = (const TkOriginal *) lfirst(lc);
+
+		if (strcmp(original->stem, table->stem) == 0 && 2 * list_length(table->columns) <= list_length(original->columns))
+			return true;
+	}
+	return false;
+}
+
 List *
 tk_add_hidden_columns(List *news, const TkNamedTable *table, const List *columns)
 {
@@ -129,7 +148,7 @@ tk_add_hidden_columns(List *news, const TkNamedTable *table, const List *columns
 			original = describe_original(table->relid);
 		original.mask = column->mask;
 		original.is_guess = column->is_guess;
-		if (original.columns != NIL)
+		if (original.columns != NIL && !(column->origin == TK_BY_NAME && is_excerpt(table->d, &original, column->name)))
 			news = add_name(news, table->d, column->name, original, is_singled_out(table, column));
 	}
 	return news;
@@ -272,6 +291,7 @@ typedef struct Candidate
 	bool		has_name;		/* a column has one of the new names, or adds scratch words to it */
 	bool		is_reached;		/* ... and that name reaches all tables */
 	int			shared;			/* so many of its columns are columns of a new original */
+	bool		has_others;		/* ... and not all */
 } Candidate;
 
 /* A digest of a column's name, and what it means for the new names */
@@ -338,9 +358,10 @@ note_name(HTAB *candidates, HTAB *sought, Oid relid, const char *name, bool is_o
 {
 	int			digest = tk_digest_column_name(name);
 	const Sought *found = hash_search(sought, &digest, HASH_FIND, NULL);
-	Candidate  *candidate = found != NULL ? enter(candidates, relid, sizeof(Candidate)) : NULL;
+	Candidate  *candidate = enter(candidates, relid, sizeof(Candidate));
 
-	if (candidate == NULL)
+	candidate->has_others |= is_own && (found == NULL || !found->is_of_original);
+	if (found == NULL)
 		return;
 	candidate->has_name |= found->is_name;
 	candidate->is_reached |= found->is_everywhere;
@@ -377,7 +398,7 @@ tk_find_reached_tables(const List *news)
 	hash_seq_init(&status, candidates);
 	while ((candidate = hash_seq_search(&status)) != NULL)
 	{
-		if (candidate->is_reached || (candidate->has_name && candidate->shared > fewest / 2))
+		if (candidate->is_reached || (candidate->has_name && (candidate->shared > fewest / 2 || !candidate->has_others)))
 			relids = lappend_oid(relids, candidate->relid);
 	}
 	return tk_make_oid_set(relids);

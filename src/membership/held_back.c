@@ -110,7 +110,7 @@ tk_follow_derived(const TkDefinition *d, Oid relid)
 			continue;
 		if (tk_is_excluded_name(d, source))
 			tk_remember_row_source(schema, name, source, NULL);
-		else if (original->is_filtered)
+		else if (original->filter != NULL)
 			tk_remember_row_source(schema, name, source, d->name);
 		else if (!tk_publishes_table(d, get_relname_relid(original->name, get_namespace_oid(original->schema, true))))
 		{
@@ -134,11 +134,29 @@ escapes_filter(const TkDefinition *d, Oid relid, const TkRowSource *source)
 		!tk_has_option(tk_add_ruled_options(d, relid, kept), "where");
 }
 
+/* add_table() sets columns and where anew, so the call repeats what the table has kept of these. */
 static const char *
-propose_sending(const TkDefinition *d, Oid relid, const char *options)
+propose_sending(const TkDefinition *d, Oid relid, Jsonb *filter)
 {
-	return d->publication != NULL ? tk_propose_table_options(d, relid, "{\"where\": null}") :
-		tk_propose_adding(d, relid, options);
+	Jsonb	   *options = d->pipeline_id != 0 ? tk_merge_options(filter, tk_find_selection(d, relid)) : filter;
+
+	if (d->publication != NULL)
+		return tk_propose_table_options(d, relid, "{\"where\": null}");
+	return tk_propose_adding(d, relid, JB_ROOT_COUNT(options) > 0 ? tk_format_options(options) : NULL);
+}
+
+/* The same with the filter of the table's original.  After a further rename the user has to supply that filter. */
+static const char *
+propose_filtering(const TkDefinition *d, Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_list_original_tables(d, relid))
+	{
+		if (((const TkOriginalTable *) lfirst(lc))->filter != NULL)
+			return propose_sending(d, relid, ((const TkOriginalTable *) lfirst(lc))->filter);
+	}
+	return tk_propose_adding(d, relid, "{\"where\": \"<condition>\"}");
 }
 
 bool
@@ -164,7 +182,7 @@ tk_has_hidden_rows(const TkDefinition *d, Oid relid, TkWarning *warning)
 								   is_filtered ? "has the option where" : "is excluded");
 		warning->hint = psprintf("If the table is to stay out, %s. Otherwise %s.",
 								 tk_propose_pattern(d, "exclude", relid),
-								 propose_sending(d, relid, is_filtered ? "<options>" : NULL));
+								 is_filtered ? propose_filtering(d, relid) : propose_sending(d, relid, tk_no_options()));
 		return true;
 	}
 	return false;
@@ -195,7 +213,7 @@ tk_is_scratch_table(const TkDefinition *d, Oid relid, TkWarning *warning)
 	warning->reason = psprintf("table %s is not sent, because it seems to be a scratch table of %s",
 							   tk_qualified_name(relid), original);
 	warning->hint = psprintf("It is sent when it takes that name. To send it under its own name, %s.",
-							 propose_sending(d, relid, NULL));
+							 propose_sending(d, relid, tk_no_options()));
 	return true;
 }
 

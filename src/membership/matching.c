@@ -216,7 +216,7 @@ join_by_pattern(const TkDefinition *d, TkJoin *join)
 		tk_warn_not_sent(d, warning);
 		return false;
 	}
-	if (join->one_of_many ? tk_tell_of_scratch_table(d, join->relid) : tk_is_scratch_table(d, join->relid, NULL))
+	if (tk_is_scratch_table(d, join->relid, NULL))
 		return false;
 	join->options = tk_gather_own_options(d, join->relid, &nothing);
 	refusal = tk_try_join(d, join);
@@ -499,6 +499,8 @@ fill_own_publications(const TkDefinition *before, const TkDefinition *d)
 		/* A relay's successor meets the tables that have come while no relay has followed the source. */
 		if (tk_is_adopting())
 			tk_follow_derived(d, join.relid);
+		if ((before == NULL || !tk_is_wanted_by_patterns(before, join.relid)) && !tk_has_hidden_rows(d, join.relid, NULL))
+			(void) tk_tell_of_scratch_table(d, join.relid);
 		if (!join_by_pattern(d, &join) || before == NULL)
 			continue;
 		tk_warn_of_used_topic(d, join.relid);

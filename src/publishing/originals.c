@@ -104,8 +104,9 @@ tk_adds_scratch_word(const char *schema, const char *name, const char *base_sche
 	return of_schema != NULL && of_name != NULL && (of_schema->adds_word || of_name->adds_word);
 }
 
+/* A backup may have only a few of the columns.  It has no others then, and a scratch word. */
 static bool
-has_most_columns(Search *search, const List *columns)
+has_columns_of(Search *search, const List *columns, bool adds_word)
 {
 	int			shared = 0;
 	const ListCell *lc;
@@ -114,7 +115,7 @@ has_most_columns(Search *search, const List *columns)
 		search->columns = tk_column_names(search->relid);
 	foreach(lc, columns)
 		shared += tk_has_column(search->columns, lfirst(lc));
-	return 2 * shared > list_length(columns);
+	return 2 * shared > list_length(columns) || (adds_word && shared > 0 && shared == list_length(search->columns));
 }
 
 /* Notes a table with this base name if it is an original.  columns: NIL if nothing tells them. */
@@ -124,15 +125,17 @@ judge_table(Search *search, const char *schema, const TkBaseName *base, const Li
 	const TkBaseName *of_schema = schema != NULL ? find_base_schema(search->schema, schema) : NULL;
 	TkOriginalTable *original;
 
-	if (of_schema == NULL || (columns != NIL && !has_most_columns(search, columns)) ||
+	if (of_schema == NULL ||
+		(columns != NIL && !has_columns_of(search, columns, base->adds_word || of_schema->adds_word)) ||
 		(strcmp(schema, search->schema) == 0 && strcmp(base->name, search->name) == 0))
 		return;
-	original = palloc(sizeof(TkOriginalTable));
+	original = palloc0(sizeof(TkOriginalTable));
 	original->schema = schema;
 	original->name = base->name;
 	original->adds_word = base->adds_word || of_schema->adds_word;
-	original->is_filtered = options != NULL && tk_has_option(options, "where") &&
-		!tk_has_same_option(options, tk_make_unknown_selection(), "where");
+	if (options != NULL && tk_has_option(options, "where") &&
+		!tk_has_same_option(options, tk_make_unknown_selection(), "where"))
+		original->filter = tk_pick_option(options, "where", "where");
 	search->found = lappend(search->found, original);
 }
 

@@ -17,7 +17,7 @@ typedef struct TkOriginalTable
 	const char *schema;
 	const char *name;
 	bool		adds_word;		/* the other table's name adds a scratch word, and not only digits */
-	bool		is_filtered;	/* it has or had the option "where" */
+	Jsonb	   *filter;			/* its option "where", as an object with that member; NULL: it has had none */
 } TkOriginalTable;
 
 /* Returns the TkOriginalTables of a table.  A partition has none. */

@@ -268,6 +268,7 @@ tk_decide_masks(const TkMaskSources *sources, List *columns)
 	TkNamedTable table = {.d = sources->d,.relid = sources->relid,.names = sources->names,.entry = sources->listing};
 	const ListCell *lc;
 
+	table.former_columns = sources->former_columns;
 	foreach(lc, columns)
 	{
 		apply_table_options(sources, lfirst(lc));

@@ -50,6 +50,7 @@ typedef struct TkMaskSources
 	int			own_masks;		/* so many of them are its own */
 	const List *rules;			/* of TkColumnRule; NIL for an outbox */
 	const List *names;			/* of TkRuledName: the table and its ancestors; NIL if nothing goes by names */
+	const List *former_columns; /* of char *: the names of all columns before a RENAME COLUMN; otherwise NIL */
 	const List *named;			/* of TkMask: with is_fixed, those that the memory gives to the columns */
 	bool		is_fixed;
 } TkMaskSources;

@@ -6,8 +6,8 @@
  *
  *	1 The table's own entry, or that of a partitioned table above it.
  *	2 The column's name.  One that was singled out, as ssn, has a mask for all tables.  Any other, as users.name, has
- *	  only originals.  An original reaches the tables that have all its columns, and those that have most of them and a
- *	  name of its stem, as users_2027 or archive.users.
+ *	  only originals.  An original reaches the tables that have all its columns, and those with a name of its stem, as
+ *	  users_2027 or archive.users, that have most of its columns or no others.
  *	3 The name to which the column's name only adds scratch words or digits: email_new is sent like email.  That name
  *	  must have an original.  Release 2.0 stored none, and no entries for the columns like email2 that it has sent.
  *	4 The guess of the option omit_secrets.
@@ -131,7 +131,8 @@ describe_table(TkNamedTable *table)
 		columns = lappend(columns, pstrdup(NameStr(TupleDescAttr(RelationGetDescr(rel), i)->attname)));
 	table->key = list_key_columns(rel, table->entry);
 	RelationClose(rel);
-	table->columns = unconstify(List *, tk_describe_original(name, columns).columns);
+	table->columns = unconstify(List *, tk_describe_original(name, table->former_columns != NIL ?
+															 table->former_columns : columns).columns);
 	table->stems = list_make1(tk_find_stem(name));
 	foreach(lc, tk_list_base_names(name))
 		table->stems = lappend(table->stems, tk_fold_name(((const TkBaseName *) lfirst(lc))->name));
@@ -193,7 +194,8 @@ find_reaching_mask(const TkNamedTable *table, const char *name, bool is_key)
 		if (original->is_guess && is_key)
 			continue;
 		found.is_of_table |= has_stem;
-		if (has_stem ? 2 * shared <= list_length(original->columns) : shared < list_length(original->columns))
+		if (has_stem ? 2 * shared <= list_length(original->columns) && shared < list_length(table->columns) :
+			shared < list_length(original->columns))
 			continue;
 		found.is_guess = original->is_guess && (found.mask == NULL || found.is_guess);
 		if (tk_is_stricter(original->mask, found.mask))

@@ -19,13 +19,14 @@ typedef struct TkRuledName
 	char	   *qualified;		/* "schema.table", without quotes */
 } TkRuledName;
 
-/* A table of which the memory is asked.  The caller sets the first four fields, and zeroes the others. */
+/* A table of which the memory is asked.  The caller sets the first five fields, and zeroes the others. */
 typedef struct TkNamedTable
 {
 	const TkDefinition *d;
 	Oid			relid;
 	const List *names;			/* of TkRuledName: the table and its ancestors */
 	const TkTableEntry *entry;	/* its options, or NULL */
+	const List *former_columns; /* of char *: these count instead of today's columns; or NIL */
 
 	List	   *stems;			/* of char *: those of the originals from which its name may be derived */
 	List	   *columns;		/* as in TkOriginal */

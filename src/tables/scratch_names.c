@@ -12,7 +12,7 @@
 
 #include "tables/scratch_names.h"
 
-static const char *const scratch_words[] = {"new", "old", "tmp", "temp", "backup", "bak", "copy", "shadow"};
+static const char *const scratch_words[] = {"new", "old", "tmp", "temp", "backup", "bak", "bkp", "copy", "shadow"};
 
 /* These tools add further words and random letters, as in pgosc_st_orders_3fa9c1 or orders__dbt_tmp. */
 static const char *const tool_marks[] = {"dbt", "pgosc", "pgroll", "alembic"};

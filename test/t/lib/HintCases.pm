@@ -131,7 +131,7 @@ my @missing_values = (
 		ways => [ [ [ qr/Replace these values/, 'UPDATE %t SET v = 4 WHERE id = 4' ], qr/./ ] ] },
 	{   kind => 'invalid_bytes', lossy => 1, provoke => q(INSERT INTO %t VALUES (4, E'\xff')),
 		ways => [ [ [ qr/Convert the values/, q(UPDATE %t SET v = 'y' WHERE id = 4) ], qr/./ ] ] },
-	{   kind => 'unmasked_copy', options => { mask => { v => 'omit' } }, provoke => 'ALTER TABLE %t ADD new_v text',
+	{   kind => 'unmasked_copy', options => { mask => { v => 'omit' } }, provoke => 'ALTER TABLE %t ADD v_text text',
 		ways => [ [ qr/set_table/, $dismiss ] ] });
 
 my @conditions = (

@@ -94,7 +94,7 @@ query($old, "$adopt; ALTER TABLE whole REPLICA IDENTITY FULL; $create");
 create_pipeline($old, 'ra_other', tables => ['stored']);
 catch_up($old);
 query($source, 'ALTER TABLE people ADD a int; ALTER TABLE people DROP a, ADD b int');
-query($source, 'ALTER TABLE twin ADD email_new text');
+query($source, 'ALTER TABLE twin ADD email_text text');
 query($old, $narrow) if $filters;
 query($old, q(SELECT kafka.alter_pipeline('ra', '{"exclude": "public.removed"}')));
 query($source, 'ALTER TABLE people RENAME email TO contact; ALTER TABLE reused RENAME email TO note; TRUNCATE warned');

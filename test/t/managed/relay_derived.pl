@@ -59,6 +59,26 @@ like(list_unsent($old), qr/^audits_old logins .*sessions_old$/, 'an excluded tab
 is(list_values('orders', 3),   'open open swapped', 'the scratch table is sent when it takes the name');
 is(list_values('patients', 3), 'open open swapped', 'the new table of a filtered one gets the filter');
 
+# Both hints repeat the filter.
+sub follow_hint
+{
+	my ($table) = @_;
+	my $hint = query($old, "SELECT hint FROM kafka.check('kafka', 'rd') WHERE item = 'table public.$table'");
+
+	query($old, $hint =~ /(SELECT kafka\.add_table.*)\.$/ ? $1 : die "no call in: $hint");
+	catch_up($old);
+	return;
+}
+query($source, q(CREATE TABLE patients_2 (LIKE patients INCLUDING ALL); INSERT INTO patients_2 TABLE patients_old));
+catch_up($old);
+foreach my $table (qw(patients_old patients_2))
+{
+	follow_hint($table);
+	is(list_values($table, 1), 'open', "the hint for $table lets no filtered row out");
+}
+query($source, 'DROP TABLE patients_old, patients_2');
+catch_up($old);
+
 await_notes($source);
 lose_relay($old, $source);
 copy_table('sessions', 'sessions_2027');
@@ -68,7 +88,8 @@ my $new = begin_relay('new');
 is(list_sent($new), 'orders orders_2027 orders_v2 patients sessions_2', 'a successor holds the same tables back');
 is(list_values('orders_2027', 2), 'open swapped', '... and sends a new table that has no hidden rows');
 is_deeply([ sort grep { /^rd\.public\./ } KafkaRequest::list_topics(broker()) ],
-	[ map { "rd.public.$_" } qw(orders orders_2027 orders_v2 patients sessions_2) ], 'no other table has got a topic');
+	[ map { "rd.public.$_" } qw(orders orders_2027 orders_v2 patients patients_2 patients_old sessions_2) ],
+	'no other table has got a topic');
 
 query($new, q(SELECT kafka.add_table('rd', 'logins')));
 catch_up($new);

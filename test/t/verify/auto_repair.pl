@@ -51,7 +51,7 @@ BEGIN;
 ALTER TABLE filled ADD n int DEFAULT 7;
 ALTER TABLE rekeyed RENAME id TO nr;
 ALTER TABLE moved RENAME TO renamed;
-ALTER TABLE masked ADD v_2 text DEFAULT 'secret';
+ALTER TABLE masked ADD v_text text DEFAULT 'secret';
 TRUNCATE emptied;
 COMMIT;
 SQL
@@ -70,13 +70,13 @@ is(query($node, q(SELECT string_agg("table"::text, ' ' ORDER BY topic) FROM kafk
 
 query($node, <<'SQL');
 BEGIN;
-SELECT kafka.set_table('auto', 'masked', '{"mask": {"v": "omit", "v_2": {"replace": "*"}}}');
+SELECT kafka.set_table('auto', 'masked', '{"mask": {"v": "omit", "v_text": {"replace": "*"}}}');
 SELECT kafka.dismiss_warnings('auto', 'masked', 'unmasked_copy');
 COMMIT;
 SELECT kafka.dismiss_warnings('auto', 'masked', 'late_mask');
 SQL
 becomes($node, q(SELECT kind FROM kafka.warnings WHERE "table" = 'masked'::regclass), '', 'a copy has got its mask');
-is_mirrored($node, 'auto.public.masked', q(SELECT id, '*' AS v_2 FROM masked), '... so its table is repaired');
+is_mirrored($node, 'auto.public.masked', q(SELECT id, '*' AS v_text FROM masked), '... so its table is repaired');
 is(scalar(grep { $_->{payload} =~ /secret/ } consume('auto.public.masked')), 0, '... and never in clear');
 
 #

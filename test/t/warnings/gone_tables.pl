@@ -97,7 +97,7 @@ is_deeply([ $said =~ /WARNING:  (.*)/g ],
 query($node, <<'SQL');
 CREATE TABLE leaked (id int PRIMARY KEY, email text);
 SELECT kafka.set_table('gone', 'leaked', '{"mask": {"email": "omit"}}');
-ALTER TABLE leaked ADD email_new text;
+ALTER TABLE leaked ADD email_text text;
 DROP TABLE leaked;
 SQL
 my $leak = q(FROM kafka.warnings WHERE kind = 'unmasked_copy');
