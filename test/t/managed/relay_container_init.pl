@@ -189,7 +189,7 @@ SQL
 	$container->write_file($file . "column_rules: [{pattern: '.*[.]iban', mask: omit}]\n");
 	like($container->run_script([ 'plan', @stage ]), qr/^0: (?=.*"iban" .* is hidden)(?=.*users_new.*scratch table)/s,
 		'plan applies a rule at the top of the file, and names a scratch table');
-	$container->write_file($file =~ s/^( *)omit_secrets.*\n\K/$1tables: {users_new: {}}\n/mr);
+	$container->write_file($file =~ s/^( *)tables:\n\K/$1  users_new: {}\n/mr);
 	like($container->run_script([ 'plan', @stage ]), qr/^0: .*\+ table public.users_new/s, 'the file can add that table');
 	$container->write_file($file =~ s/^ *omit_secrets.*\n//mr);
 	like($container->run_script([ 'plan', @stage ]), qr/"omit_secrets" no longer hides/, 'the guess ends only by a code');

@@ -167,6 +167,9 @@ sub mask_type
 
 	query($relay, qq(SELECT kafka.set_table('lp', '$table', '{"mask": {"payload": "omit", "aggregatetype": "omit"}}')));
 	await_note($table, 'table', q(note::text ~ 'aggregatetype'));
+
+	# Notes that are made while the call commits may have its masks, but not yet its option.
+	await_note($table, 'copy', q(NOT note ? 'detached_after'));
 	return;
 }
 
