@@ -618,7 +618,8 @@ follow_arrival(const TkDefinition *d, const TkTouched *table, bool arrived)
 	if (tk_hold_back_new_table(d, relid, table->created) &&
 		(!will_take_over(d, relid) || tk_is_scratch_table(d, relid, NULL)))
 	{
-		if (arrived && !tk_has_hidden_rows(d, relid, NULL))
+		if (arrived && !tk_has_hidden_rows(d, relid, NULL) &&
+			(d->publication != NULL || tk_find_reason_to_hold_back(d, relid) == NULL))
 			(void) tk_tell_of_scratch_table(d, relid);
 		else if (d->publication != NULL)
 			tk_apply_table_rule(d, relid);

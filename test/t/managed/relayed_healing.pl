@@ -71,12 +71,12 @@ create_pipeline($relay, 'heal', options => { include => '(direct|stored|unstored
 await_repairs();
 KafkaRequest::empty_partition(broker(), "heal.$_.reindexed") == 0 or die 'the records stay' foreach @schemas;
 
-my $successor = 'CREATE TABLE fresh (id int PRIMARY KEY); INSERT INTO fresh VALUES (3), (4)';
+my $successor = 'CREATE TABLE swapped_new (id int PRIMARY KEY); INSERT INTO swapped_new VALUES (3), (4)';
 migrate($_) foreach 'TRUNCATE truncated; INSERT INTO truncated VALUES (3), (4)',
   'DROP TABLE recreated',
   'CREATE TABLE recreated (id int PRIMARY KEY); INSERT INTO recreated VALUES (3), (4)',
   $successor,
-  'ALTER TABLE swapped RENAME TO gone; ALTER TABLE fresh RENAME TO swapped; DROP TABLE gone',
+  'ALTER TABLE swapped RENAME TO gone; ALTER TABLE swapped_new RENAME TO swapped; DROP TABLE gone',
   'ALTER TABLE rotated RENAME TO archive; CREATE TABLE rotated (id int PRIMARY KEY); INSERT INTO rotated VALUES (4)',
   'ALTER TABLE shelved RENAME TO on_shelf; CREATE TABLE shelved (id int PRIMARY KEY); INSERT INTO shelved VALUES (4)',
   'ALTER TABLE rekeyed ALTER id TYPE text',

@@ -83,8 +83,8 @@ subtest 'the call waits for an automatic repair' => sub {
 	settle($node, 'dw_swap');
 	query($node, 'BEGIN; DROP TABLE s.t; ALTER TABLE s.fresh RENAME TO t; COMMIT');
 	query($node, sprintf $call, 'dw_swap');
-	is_mirrored($node, 'dw_swap.s.t',     'TABLE s.t',          'after a swap the topic has the new table');
-	is_mirrored($node, 'dw_swap.s.fresh', 'SELECT WHERE false', 'the topic that the swap has left is empty');
+	is_mirrored($node, 'dw_swap.s.t',     'TABLE s.t', 'after a swap the topic has the new table');
+	is_mirrored($node, 'dw_swap.s.fresh', 'TABLE s.t', 'the topic that the swap has left gets no tombstone');
 };
 
 subtest 'the call waits for no repair that will not come, and refuses if one fails' => sub {

@@ -98,14 +98,14 @@ subtest 'a shard whose progress topic is unknown' => sub {
 
 subtest 'the pipeline has got other producer ids, as after an idle week' => sub {
 	query($eu, 'CREATE TABLE idle (id int PRIMARY KEY); INSERT INTO idle VALUES (1)');
-	create_pipeline($eu, 'idle', tables => ['idle']);
-	query($eu, q(SELECT kafka.alter_pipeline('idle', '{"transactional_id_prefix": "idle-anew"}')));
+	create_pipeline($eu, 'rested', tables => ['idle']);
+	query($eu, q(SELECT kafka.alter_pipeline('rested', '{"transactional_id_prefix": "rested-anew"}')));
 	query($eu, 'INSERT INTO idle VALUES (2)');
-	settle($eu, 'idle');
+	settle($eu, 'rested');
 	query($eu, 'TRUNCATE idle');
 	warnings_become($eu, '', 'a TRUNCATE heals');
-	is(list_deleted('idle.public.idle'), '{"id":1} {"id":2}', 'the keys of both producers are deleted');
-	query($eu, q(CALL kafka.drop_pipeline('idle', force => true); DROP TABLE idle));
+	is(list_deleted('rested.public.idle'), '{"id":1} {"id":2}', 'the keys of both producers are deleted');
+	query($eu, q(CALL kafka.drop_pipeline('rested', force => true); DROP TABLE idle));
 };
 
 subtest 'keys of an old form' => sub {

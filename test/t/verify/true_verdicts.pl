@@ -22,7 +22,7 @@ create_pipeline($node, 'verdicts', tables => ['t'],
 # Warnings
 #
 query($node, q(TRUNCATE t; INSERT INTO t VALUES (1, 'a', 'good')));
-query($node, q(ALTER TABLE t ADD n int DEFAULT 7, ADD secret_2 text));
+query($node, q(ALTER TABLE t ADD n int DEFAULT 7, ADD secret_text text));
 query($node, 'UPDATE t SET n = 8');
 is(verify($node, 'verdicts', 't'), 'different: 1 matching, 1 stale', 'a table differs');
 is(warning_kinds($node, 't'), 'column_added truncated unmasked_copy', '... and keeps its warnings');

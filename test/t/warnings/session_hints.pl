@@ -87,9 +87,9 @@ query($node, <<'SQL');
 CREATE TABLE in_people (id int PRIMARY KEY, mail text, phone text);
 SELECT kafka.set_table('said', 'in_people', '{"mask": {"mail": "omit", "phone": "omit"}}');
 SQL
-follow_hint($node, $_, [qr/set_table/]) foreach hints_of('ALTER TABLE in_people ADD mail2 text, ADD phone2 text');
+follow_hint($node, $_, [qr/set_table/]) foreach hints_of('ALTER TABLE in_people ADD mail_text text, ADD phone_text text');
 is(scalar(() = masks_of('in_people') =~ /omit/g), 4, 'the hint for a second copied column keeps the mask of the first');
-query($node, 'ALTER TABLE in_people ADD mail3 text, ADD phone3 text');
+query($node, 'ALTER TABLE in_people ADD mail_hex text, ADD phone_hex text');
 follow_warning_hint($node, 'in_people', 'unmasked_copy', [ qr/set_table/, qr/dismiss/ ]);
 is(scalar(() = masks_of('in_people') =~ /omit/g), 6, '... and that of the stored warning hides both');
 query($node, q(SELECT kafka.dismiss_warnings('said')));
