@@ -113,17 +113,20 @@ is(query($node, q(SELECT count(*) FROM kafka.pipeline_columns WHERE "column" = '
 # [ table, what it shows, the columns with a WARNING, whether kafka.warnings has it, SQL ]
 foreach my $case (
 	[ 'users', 'other new columns', '', 0, 'ALTER TABLE users ADD email_verified bool, ADD emailer text' ],
-	[ 'users', 'a column that is rolled back', 'email2', 0,
-		'BEGIN; SAVEPOINT s; ALTER TABLE users ADD email2 text; ROLLBACK TO s; COMMIT' ],
-	[ 'users', 'a copy that is dropped again', 'email3', 0,
-		'BEGIN; ALTER TABLE users ADD email3 text; ALTER TABLE users DROP email3; COMMIT' ],
-	[ 'users', 'a column of pgroll', '_pgroll_new_email', 1, 'ALTER TABLE users ADD _pgroll_new_email varchar' ])
+	[ 'users', 'a column that is rolled back', 'email_text', 0,
+		'BEGIN; SAVEPOINT s; ALTER TABLE users ADD email_text text; ROLLBACK TO s; COMMIT' ],
+	[ 'users', 'a copy that is dropped again', 'email_hex', 0,
+		'BEGIN; ALTER TABLE users ADD email_hex text; ALTER TABLE users DROP email_hex; COMMIT' ],
+	[ 'users', 'a column of pgroll, which is hidden', '', 0, 'ALTER TABLE users ADD _pgroll_new_email varchar' ],
+	[ 'users', 'a likely copy', 'email_lower', 1, 'ALTER TABLE users ADD email_lower varchar' ])
 {
 	my ($table, $name, $columns, $stored, $sql) = @{$case};
 
 	is(clear_columns($sql), $columns, "$name: the WARNING");
 	is(has_kind('copies_all', $table, 'unmasked_copy'), $stored, '... and kafka.warnings');
 }
+is(query($node, q(SELECT sent_as FROM kafka.pipeline_columns WHERE "column" = '_pgroll_new_email')), 'omit',
+	'the column of pgroll is omitted');
 query($node, q(CALL kafka.drop_pipeline('copies_all', force => true)));
 
 #

@@ -30,10 +30,10 @@ my @history = (
 	'ALTER TABLE @ DROP m; ALTER TABLE @ ADD m text',
 	'ALTER TABLE @ DROP CONSTRAINT @_pkey; ALTER TABLE @ ADD PRIMARY KEY (id, flag)',
 	'CREATE TABLE @_copy (LIKE @ INCLUDING ALL); CREATE INDEX ON @ (m)',
-	'ALTER TABLE @ RENAME TO @_old; ALTER TABLE @_copy RENAME TO @',
+	'ALTER TABLE @ RENAME TO @_past; ALTER TABLE @_copy RENAME TO @',
 	'CREATE TABLE @_root (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE @_1 PARTITION OF @_root DEFAULT',
 	'INSERT INTO @_root VALUES (1); TRUNCATE @_1',
-	'DROP TABLE @, @_old, @_root');
+	'DROP TABLE @, @_past, @_root');
 
 # Runs each step for two tables in two open transactions. If the second had to wait, its lock timeout would end it.
 sub migrate_side_by_side
@@ -85,8 +85,8 @@ SQL
 		'ALTER TABLE @_root DETACH PARTITION @_1',
 		'ALTER TABLE @_root ATTACH PARTITION @_1 DEFAULT',
 		'CREATE TABLE away.@ (LIKE @ INCLUDING ALL); INSERT INTO away.@ TABLE @; '
-		  . 'ALTER TABLE @ RENAME TO @_old; ALTER INDEX @_pkey RENAME TO @_old_pkey; ALTER TABLE away.@ SET SCHEMA public',
-		'DROP TABLE @, @_old; CREATE TABLE @ (id int PRIMARY KEY, b text)');
+		  . 'ALTER TABLE @ RENAME TO @_past; ALTER INDEX @_pkey RENAME TO @_past_pkey; ALTER TABLE away.@ SET SCHEMA public',
+		'DROP TABLE @, @_past; CREATE TABLE @ (id int PRIMARY KEY, b text)');
 	is(query($node, sprintf $options, $_), '{"mask": {"a": "omit", "b": "omit"}}', "table $_ has its masks")
 	  foreach qw(first second);
 	query($node, q(SELECT kafka.alter_pipeline('unrelated_own', '{"follow": null}')));
@@ -108,7 +108,7 @@ subtest 'a mask moves at REPEATABLE READ while the pipeline changes' => sub {
 
 subtest 'twenty times the tables' => sub {
 	my @commands = (
-		join(';', grep { !/RENAME TO/ } @history) =~ s/\@_old/\@_copy/r =~ s/@/three/gr,
+		join(';', grep { !/RENAME TO/ } @history) =~ s/\@_past/\@_copy/r =~ s/@/three/gr,
 		'ALTER TABLE hidden ADD c int; ALTER TABLE hidden RENAME c TO d; ALTER TABLE hidden DROP d',
 		'CREATE TABLE four (id int PRIMARY KEY); ALTER PUBLICATION users ADD TABLE four; '
 		  . 'ALTER PUBLICATION users DROP TABLE four; DROP TABLE four');
