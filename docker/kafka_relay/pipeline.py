@@ -328,6 +328,12 @@ class PipelineStep:
         has_new_patterns = "include" in changes or "exclude" in changes
         for name, earlier, wanted in self.list_tables():
             table, node = self.find_table(name), self.find_table_node(name)
+            is_new_entry = wanted is not None and wanted != self.earlier.get("tables", {}).get(name)
+            if is_new_entry and table and table not in state.tables and self.is_held_back(table):
+                kept = self.session.fetch(FIND_KEPT_SELECTION, self.name, table) or {}
+                run_at(self.session, node, kept | (wanted or {}), "SELECT kafka.add_table(%s, %s::regclass, %s)",
+                       self.name, table)
+                continue
 
             # A file may go on naming a table that the source has dropped, unless new patterns could bring it back.
             is_stale = wanted == earlier and (
@@ -342,11 +348,6 @@ class PipelineStep:
                 raise Problem(f"{node.place} names the table {name}, of which the relay has no copy",
                               hint=self.propose_table(name) or 'If the source lacks the table, or the patterns don\'t '
                                                                'match it, remove it from "tables".')
-            if table not in state.tables and self.is_held_back(table):
-                kept = self.session.fetch(FIND_KEPT_SELECTION, self.name, table) or {}
-                run_at(self.session, node, kept | (wanted or {}), "SELECT kafka.add_table(%s, %s::regclass, %s)",
-                       self.name, table)
-                continue
             changes = self.find_table_changes(table, earlier, wanted or {}, state)
             lines += [f"{key} of table {table}: {show(value)}" for key, value in changes.items()]
             self.alter_table(table, node, changes, state)
