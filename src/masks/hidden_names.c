@@ -288,8 +288,6 @@ tk_follow_hidden_names(const TkDefinition *d, const List *relids)
 
 		if (kept == NIL || tk_published_among(d, tk_tables_below(list_make1_oid(lfirst_oid(lc)))) != NIL)
 			(void) tk_warn_of_kept_masks(d, lfirst_oid(lc), kept);
-		else
-			tk_withdraw_warnings(d, lfirst_oid(lc), TK_WARNING_BIT(TK_WARNING_KEPT_HIDDEN), NIL);
 	}
 }
 

@@ -183,12 +183,7 @@ take_over_marks(const TkDefinition *d, Oid relid)
 		if (mark != NULL)
 			tk_keep_masks(d, relid, list_make1(lfirst(lc)), mark->val.boolean && tk_has_kept_warning(d, relid));
 	}
-
-	/* A table that isn't sent keeps the warning that it has. */
-	if (tk_publishes_table(d, relid))
-		tk_follow_kept_masks(d, list_make1_oid(relid));
-	else
-		tk_name_memory_changes();
+	tk_follow_kept_masks(d, list_make1_oid(relid));
 }
 
 void
