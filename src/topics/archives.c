@@ -2,11 +2,11 @@
  * archives.c
  *	  Keeps the existing rows of a swap's old table out of the topic of its new name.
  *
- *	ALTER TABLE orders RENAME TO orders_old;		-- it still matches the option include
+ *	ALTER TABLE orders RENAME TO orders_2026;		-- it still matches the option include
  *	ALTER TABLE orders_new RENAME TO orders;
  *
  * The first command gives the warning "renamed", whose repair would copy all rows to a topic that nobody reads, and that
- * keeps them after the DROP.  The second makes orders_old an "archive": only its later changes are sent, as for a
+ * keeps them after the DROP.  The second makes orders_2026 an "archive": only its later changes are sent, as for a
  * detached partition, unless the option resend_history is set.
  *
  * The warning is the mark of an archive.  It stays, but is dismissed and gets no automatic repair.  So a resync or a

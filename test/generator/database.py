@@ -34,7 +34,7 @@ def literal(text):
 
 
 def identifier(name):
-    plain = name.isascii() and name.replace("_", "").isalnum() and name.islower() and name[0].isalpha()
+    plain = name.isascii() and name.replace("_", "").isalnum() and name.islower() and not name[0].isdigit()
     return name if plain and name != "order" else '"' + name.replace('"', '""') + '"'
 
 
