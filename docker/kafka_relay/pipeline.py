@@ -4,6 +4,7 @@ import re
 import shlex
 from collections.abc import Callable, Collection
 from dataclasses import replace
+from functools import cache
 
 from . import defaults
 from .checks import CheckRow, list_refusals
@@ -58,7 +59,7 @@ SELECT "table"::text, "column", sent_as, mask, pattern,
     CASE sent_as WHEN 'clear' THEN 'Infinity' ELSE kafka.rank_mask(coalesce(mask, '"omit"'))::float8 END
 FROM kafka.pipeline_columns WHERE pipeline = %s"""
 
-# add_table() sets these options anew.
+# The options that hide rows or columns, which a table has kept from when it was sent. add_table() would drop them.
 FIND_KEPT_SELECTION = """
 SELECT jsonb_object_agg(key, value) FROM kafka.pipeline_table t JOIN kafka.pipeline USING (pipeline_id),
     jsonb_each(t.options)
@@ -326,10 +327,13 @@ class PipelineStep:
         lines = [f"{key}: {show(value)}" for key, value in changes.items()]
         state = read_state(self.session, self.name) if changes else before
         has_new_patterns = "include" in changes or "exclude" in changes
+        list_held_back = cache(self.list_held_back)
         for name, earlier, wanted in self.list_tables():
             table, node = self.find_table(name), self.find_table_node(name)
+
+            # A derived table joins when "tables" names it, as it would in a new pipeline.
             is_new_entry = wanted is not None and wanted != self.earlier.get("tables", {}).get(name)
-            if is_new_entry and table and table not in state.tables and self.is_held_back(table):
+            if is_new_entry and table and table not in state.tables and table in list_held_back():
                 kept = self.session.fetch(FIND_KEPT_SELECTION, self.name, table) or {}
                 run_at(self.session, node, kept | (wanted or {}), "SELECT kafka.add_table(%s, %s::regclass, %s)",
                        self.name, table)
@@ -353,9 +357,9 @@ class PipelineStep:
             self.alter_table(table, node, changes, state)
         return lines
 
-    def is_held_back(self, table: str) -> bool:
-        """A derived table joins when "tables" names it, as it would in a new pipeline."""
-        return any((row.item, row.kind) == (f"table {table}", "held_back") for row in self.run_check({}))
+    def list_held_back(self) -> set[str]:
+        """Returns the derived tables that no pattern sends. The check asks Kafka too, so it is slow."""
+        return {row.item.removeprefix("table ") for row in self.run_check({}) if row.kind == "held_back"}
 
     def alter_table(self, table: str, node: Node, changes: Options, state: State) -> None:
         # set_table() only adds masks.
