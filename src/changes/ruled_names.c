@@ -181,8 +181,8 @@ must_keep_mask(const Former *former, const FirstMasks *first, const TkColumnMask
 }
 
 /*
- * A column that was sent in clear stays so after a RENAME COLUMN, unless its own table has hidden its name.  That holds
- * for the other columns too, because the table may have all columns of an original from then on.
+ * A column that was sent in clear stays so after a RENAME COLUMN, unless its own table has hidden its name.  This also
+ * covers the columns that weren't renamed, because the new name may give the table all columns of an original.
  */
 static void
 keep_clear(const TkDefinition *d, Oid relid, const char *column)

@@ -379,7 +379,7 @@ report_unsent(const TkPlannedPipeline *pipeline, const TkWarning *warning)
 /* The kind of the row of a derived table that no pattern sends (membership/held_back.c) */
 #define HELD_BACK "held_back"
 
-/* Reports such a table as one that is in order, and returns true. */
+/* Reports a table that is held back, with the state "ok".  Returns true. */
 static bool
 report_held_back(const TkPlannedPipeline *pipeline, const TkWarning *warning)
 {

@@ -291,7 +291,7 @@ typedef struct Candidate
 	bool		has_name;		/* a column has one of the new names, or adds scratch words to it */
 	bool		is_reached;		/* ... and that name reaches all tables */
 	int			shared;			/* so many of its columns are columns of a new original */
-	bool		has_others;		/* ... and not all */
+	bool		has_others;		/* it has a column that no new original has */
 } Candidate;
 
 /* A digest of a column's name, and what it means for the new names */

@@ -134,7 +134,10 @@ escapes_filter(const TkDefinition *d, Oid relid, const TkRowSource *source)
 		!tk_has_option(tk_add_ruled_options(d, relid, kept), "where");
 }
 
-/* add_table() sets columns and where anew, so the call repeats what the table has kept of these. */
+/*
+ * Returns the call that sends a table.  add_table() drops the options columns and where that the table has kept, so the
+ * call repeats them.
+ */
 static const char *
 propose_sending(const TkDefinition *d, Oid relid, Jsonb *filter)
 {
@@ -145,7 +148,7 @@ propose_sending(const TkDefinition *d, Oid relid, Jsonb *filter)
 	return tk_propose_adding(d, relid, JB_ROOT_COUNT(options) > 0 ? tk_format_options(options) : NULL);
 }
 
-/* The same with the filter of the table's original.  After a further rename the user has to supply that filter. */
+/* Returns such a call with the filter of the table's original, or with a placeholder if no original is found. */
 static const char *
 propose_filtering(const TkDefinition *d, Oid relid)
 {
@@ -212,7 +215,7 @@ tk_is_scratch_table(const TkDefinition *d, Oid relid, TkWarning *warning)
 		return true;
 	warning->reason = psprintf("table %s is not sent, because it seems to be a scratch table of %s",
 							   tk_qualified_name(relid), original);
-	warning->hint = psprintf("It is sent when it takes that name. To send it under its own name, %s.",
+	warning->hint = psprintf("The table is sent when it takes that name. To send it under its own name, %s.",
 							 propose_sending(d, relid, tk_no_options()));
 	return true;
 }

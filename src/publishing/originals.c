@@ -104,7 +104,7 @@ tk_adds_scratch_word(const char *schema, const char *name, const char *base_sche
 	return of_schema != NULL && of_name != NULL && (of_schema->adds_word || of_name->adds_word);
 }
 
-/* A backup may have only a few of the columns.  It has no others then, and a scratch word. */
+/* Has the table most of an original's columns?  With a scratch word in its name, a few do if it has no others. */
 static bool
 has_columns_of(Search *search, const List *columns, bool adds_word)
 {
