@@ -96,7 +96,7 @@ find_own_begin_us(void)
 static void
 note_held_partitions(const TkTopicPoll *poll)
 {
-	HeldPartition *found = MemoryContextAlloc(tk_pipeline->context, (poll->ends.n + 1) * sizeof(HeldPartition));
+	HeldPartition *found = palloc(poll->ends.n * sizeof(HeldPartition));
 	int			n = 0;
 
 	for (int i = 0; i < poll->ends.n; i++)
@@ -117,8 +117,10 @@ note_held_partitions(const TkTopicPoll *poll)
 	}
 	if (held != NULL)
 		pfree(held);
-	held = found;
-	nheld = n;
+	held = n > 0 ? MemoryContextAlloc(tk_pipeline->context, n * sizeof(HeldPartition)) : NULL;
+	for (nheld = 0; nheld < n; nheld++)
+		held[nheld] = found[nheld];
+	pfree(found);
 }
 
 static const HeldPartition *

@@ -609,9 +609,6 @@ begin_poll(void)
 	ends_due_us = tk_deadline_in(TK_BLOCKAGE_POLL_MS);
 	if (topic_poll.rpc == NULL && rpc != NULL)
 		topic_poll.rpc = tk_rpc_clone(rpc);
-	if (topic_poll.marker_id == NULL)
-		topic_poll.marker_id = MemoryContextStrdup(tk_pipeline->context,
-												   psprintf(TK_SEGMENTS_ID, tk_pipeline->prefix, tk_pipeline->name));
 	list_poll_questions();
 	poll_is_outdated = false;
 	if (topic_poll.rpc != NULL && tk_begin_poll(&topic_poll))
@@ -634,6 +631,8 @@ tk_compare_topic_ids(TkRpc *connections)
 
 	rpc = connections;
 	tk_transaction_begin();
+	topic_poll.marker_id = MemoryContextStrdup(tk_pipeline->context,
+											   psprintf(TK_SEGMENTS_ID, tk_pipeline->prefix, tk_pipeline->name));
 	values[1] = CStringGetTextDatum(tk_pipeline->progress_topic);
 	n = tk_is_moving() ? 0 : tk_execute(&load, values, NULL, false);
 	for (uint64 row = 0; row < n; row++)

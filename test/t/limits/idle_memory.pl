@@ -57,10 +57,10 @@ await_looks(2);
 my $before = lasting_memory_of('transactional_kafka pipeline');
 await_looks(by_tier(2, 4));
 
-# A poll of Kafka holds its list of topics until the answer comes. So two sizes alternate, and a leak moves both.
+# A poll of Kafka holds its list of topics until the answer comes. So either size may include such a list.
 my $after;
-eval { wait_until { ($after = memory_of('transactional_kafka pipeline')) == $before } 'the former size' };
-is($after, $before, 'a look for tables leaves nothing in the memory that lasts');
+eval { wait_until { ($after = memory_of('transactional_kafka pipeline')) <= $before } 'the former size' };
+cmp_ok($after, '<=', $before, 'a look for tables leaves nothing in the memory that lasts');
 
 # From here on a pipeline has its own publications, because the copy of a user's publication waits for all open transactions,
 # also for the one that locks a table.
