@@ -50,6 +50,12 @@ SELECT choose('{}', '{"columns": [{"number": 1}, {"number": 3}]}', '{late}');
 SELECT choose('{}', '{"columns": [{"number": 1}, {"number": 2}]}');
 SELECT choose('{}', '{}', '{obstacle}');
 
+-- Late migrations: DROP COLUMN, a replaced column, and a guess that has changed a column or has changed none
+SELECT choose('{}', '{"columns": []}', '{late}');
+SELECT choose('{}', '{"columns": [{"number": 3}]}', '{late}');
+SELECT choose('{}', '{"columns": [{"number": 1}, {"number": 3}], "guessed": true}', '{late}');
+SELECT choose('{}', '{"guessed": true}', '{late}');
+
 -- Two doubts in a row, of which the second knows of missed changes. A settled doubt leaves its kind behind.
 CREATE TABLE t ();
 INSERT INTO kafka.relay_table ("table", filled) VALUES ('t', true);

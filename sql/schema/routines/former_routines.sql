@@ -23,6 +23,7 @@ BEGIN ATOMIC
 		('relay_compare_ruled', 'kafka.pipeline, regclass, jsonb, jsonb', false),
 		('relay_doubt', 'regclass[], text, integer, boolean', false),
 		('relay_format_partitioning', 'jsonb', false),
+		('relay_list_candidates', 'jsonb, jsonb, integer', false),
 		('relay_list_first_warnings', 'kafka.pipeline, text', false),
 		('relay_list_joining_outboxes', 'kafka.pipeline', false),
 		('relay_list_uncertain', 'text[], integer[], jsonb, jsonb, text[], text[]', false),

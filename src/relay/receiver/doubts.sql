@@ -38,6 +38,18 @@ $$;
 COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean, kafka.relay_doubt_kind) IS
 'internal: has copies compared with the source; NULL means all';
 
+-- May the tap have put a value into the wrong column, by this late description or before it?  The tap follows each
+-- Relation message, and relations.sql marks the result as "guessed" unless the catalog confirms it.  But after
+-- DROP note and ADD note a message looks as before.  So a description also counts if it both lacks a column and has a
+-- new one.
+CREATE FUNCTION kafka.relay_may_have_misread(earlier jsonb, received jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT (received ? 'guessed' AND received -> 'columns' <> earlier -> 'columns') OR NOT (old @> new OR new @> old)
+	FROM jsonb_path_query_array(earlier, '$.columns.number') old,
+		jsonb_path_query_array(received, '$.columns.number') new
+$$;
+COMMENT ON FUNCTION kafka.relay_may_have_misread(jsonb, jsonb) IS 'internal: whether a late migration raises a doubt';
+
 -- Decides which doubt a description raises, from its arguments alone.  "why" is null if there is none.  is_filled and
 -- is_doubted: the copy's state before the description.
 CREATE FUNCTION kafka.relay_choose_doubt(earlier jsonb, received jsonb, is_late boolean, is_new boolean,
@@ -74,11 +86,7 @@ BEGIN
 			AND NOT earlier -> 'columns' @> jsonb_build_array(jsonb_build_object('number', c -> 'number')))
 	THEN
 		why := 'the source has rewritten it';
-	ELSIF is_late AND received -> 'columns' <> earlier -> 'columns' AND
-		-- No command reports the tables whose defaults have a label that it has renamed.
-		ARRAY(SELECT c - '{default, missing}'::text[] FROM jsonb_array_elements(received -> 'columns') c)
-		<> ARRAY(SELECT c - '{default, missing}'::text[] FROM jsonb_array_elements(earlier -> 'columns') c)
-	THEN
+	ELSIF is_late AND kafka.relay_may_have_misread(earlier, received) THEN
 		why := 'no event trigger has reported a migration';
 	END IF;
 END $$;

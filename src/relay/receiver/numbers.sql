@@ -3,7 +3,8 @@
 --
 -- The message lists columns in the order of their numbers, and PostgreSQL gives no number twice.  So a column that both
 -- descriptions have is in the message, whatever it was called then.  That settles all columns, unless some were dropped
--- and others added.  Then names decide, and a column that may be a hidden one is "uncertain": its values aren't sent.
+-- and others added.  Then the names suggest the likeliest numbers, and ambiguity.sql sees to it that a wrong guess
+-- reveals nothing.
 
 CREATE FUNCTION kafka.relay_list_columns(description jsonb) RETURNS text[]
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
@@ -17,21 +18,49 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_find_column(jsonb, text, jsonb) IS 'internal: a column of a description';
 
--- Lists the columns that a message with so many may have, each with its first and last possible place there.
-CREATE FUNCTION kafka.relay_list_candidates(earlier jsonb, later jsonb, width integer, OUT number integer,
+-- Lists the columns that a message with these names may have, each with its first and last possible place there.
+--
+-- Equal names prove nothing, because a column can be renamed and renamed back.  But a RENAME writes its catalog row.
+-- If that row is older than the message, the column had its present name then, which gives its "proven" place.
+-- The row is older if it is "steady" (../tap/relations.c), or if both descriptions have the same part of the stamp
+-- "versions" for it.  That stamp (../at_source/tables.sql) says nothing of the row of a column with a default.
+CREATE FUNCTION kafka.relay_list_candidates(earlier jsonb, later jsonb, names text[], OUT number integer,
 	OUT old_name text, OUT new_name text, OUT first_place bigint, OUT last_place bigint)
 RETURNS SETOF record LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT number, o.name, n.name,
-		greatest(count(o.name || n.name) OVER before + 1, width - count(*) OVER after),
-		least(count(*) OVER before + 1, width - count(o.name || n.name) OVER after)
-	FROM generate_series(1, greatest(earlier -> 'last_column', later -> 'last_column')::integer) g (number)
-		LEFT JOIN jsonb_to_recordset(earlier -> 'columns') o (number integer, name text) USING (number)
-		LEFT JOIN jsonb_to_recordset(later -> 'columns') n (number integer, name text) USING (number)
-	WHERE coalesce(o.name, n.name) IS NOT NULL OR number > (earlier -> 'last_column')::integer
-	WINDOW before AS (ORDER BY number ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING),
-		after AS (ORDER BY number ROWS BETWEEN 1 FOLLOWING AND UNBOUNDED FOLLOWING)
+	WITH possible AS (
+		SELECT number, o.name AS old_name, n.name AS new_name, number > last_number AS is_added,
+			CASE WHEN o.name = n.name AND (steady @> to_jsonb(number) OR (
+				substr(old_versions, 8 * number - 7, 8) = nullif(substr(new_versions, 8 * number - 7, 8), '')
+				AND coalesce(n."default", n.inputs, expressions -> number::text) IS NULL))
+			THEN array_position(names, n.name) END AS proven
+		FROM (SELECT (earlier -> 'last_column')::integer, earlier #>> '{stamps, versions}',
+					later #>> '{stamps, versions}', later -> 'steady', later -> 'expressions' OFFSET 0
+				) d (last_number, old_versions, new_versions, steady, expressions)
+			CROSS JOIN generate_series(1, greatest(last_number, (later -> 'last_column')::integer)) g (number)
+			LEFT JOIN jsonb_to_recordset(earlier -> 'columns') o (number integer, name text) USING (number)
+			LEFT JOIN jsonb_to_recordset(later -> 'columns')
+				n (number integer, name text, "default" jsonb, inputs jsonb) USING (number)
+		WHERE coalesce(o.name, n.name) IS NOT NULL OR number > last_number
+	), counted AS (
+		-- If the message has this column, it has at least and at most so many columns on each side of it.  Columns
+		-- are added in order, so an added column comes after all earlier ones that still exist.
+		SELECT *, count(new_name) FILTER (WHERE old_name IS NOT NULL OR is_added) OVER before AS least_before,
+			count(*) OVER before AS most_before,
+			count(old_name || new_name) OVER after AS least_after, count(*) OVER after AS most_after
+		FROM possible
+		WINDOW before AS (ORDER BY number ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING),
+			after AS (ORDER BY number DESC ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING))
+
+	-- These counts hold from both ends of the message, and from each proven place.
+	SELECT number, old_name, new_name,
+		greatest(least_before + greatest(1, max(proven - least_before) OVER up_to_here),
+			greatest(cardinality(names), max(proven + most_after) OVER from_here) - most_after),
+		least(most_before + least(1, min(proven - most_before) OVER up_to_here),
+			least(cardinality(names), min(proven + least_after) OVER from_here) - least_after)
+	FROM counted
+	WINDOW up_to_here AS (ORDER BY number), from_here AS (ORDER BY number DESC)
 $$;
-COMMENT ON FUNCTION kafka.relay_list_candidates(jsonb, jsonb, integer) IS
+COMMENT ON FUNCTION kafka.relay_list_candidates(jsonb, jsonb, text[]) IS
 'internal: the columns that a Relation message may have';
 
 -- Numbers above 1600 are no column's, so the next description replaces such a column.
@@ -45,7 +74,7 @@ BEGIN
 	FOR place IN cardinality(numbers) + 1 .. cardinality(names) LOOP
 		numbers[place] := coalesce((
 				WITH rest AS (
-					SELECT * FROM kafka.relay_list_candidates(earlier, later, cardinality(names))
+					SELECT * FROM kafka.relay_list_candidates(earlier, later, names)
 					WHERE number > coalesce(numbers[place - 1], 0))
 				SELECT number FROM rest
 				WHERE place BETWEEN first_place AND last_place
@@ -60,38 +89,6 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_number_columns(text[], jsonb, jsonb) IS
 'internal: the likeliest numbers of the columns of a Relation message';
-
--- Returns those of the chosen numbers at whose places a hidden column could stand as well.  The first case that fits a
--- column decides.  A column is "steady" if it has the same name in the message and in both descriptions.
-CREATE FUNCTION kafka.relay_list_uncertain(relation jsonb, numbers integer[], earlier jsonb, later jsonb, hidden text[],
-	has_triggers boolean)
-RETURNS integer[] LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	WITH candidates AS (
-		SELECT *, (old_name = new_name AND old_name = name) IS TRUE AS is_steady,
-			old_name = ANY (hidden) OR (old_name IS NOT NULL AND new_name = ANY (hidden)) AS may_be_hidden
-		FROM unnest(kafka.relay_list_columns(relation), numbers) WITH ORDINALITY s (name, number, place)
-			FULL JOIN kafka.relay_list_candidates(earlier, later, cardinality(numbers)) USING (number))
-	SELECT ARRAY(
-		SELECT number
-		FROM candidates c, kafka.relay_list_identity(relation) key, kafka.relay_list_identity(earlier) old_key
-		WHERE CASE
-			WHEN earlier -> 'doubted' ? name AND name <> ALL (key) THEN true
-			WHEN is_steady OR first_place IS NULL OR NOT EXISTS (SELECT FROM candidates h WHERE h.number <> c.number
-				AND h.may_be_hidden AND NOT h.is_steady AND c.place BETWEEN h.first_place AND h.last_place) THEN false
-
-			-- The replica identity has had this column all three times, and no hidden one.
-			WHEN name = ANY (key) AND old_name = ANY (old_key) AND new_name = ANY (kafka.relay_list_identity(later))
-				AND NOT hidden && old_key THEN false
-			WHEN kafka.relay_list_columns(relation) <> kafka.relay_list_columns(earlier) THEN true
-
-			-- The message has the earlier names.  These count if an event trigger would have reported a change, and
-			-- otherwise only in a key.
-			WHEN name = ANY (hidden) THEN false
-			WHEN EXISTS (SELECT FROM candidates o WHERE o.new_name = c.name AND o.number <> c.number) THEN true
-			ELSE (has_triggers OR name = ANY (key) OR earlier -> 'primary_key' -> 'columns' ? name) IS NOT TRUE END)
-$$;
-COMMENT ON FUNCTION kafka.relay_list_uncertain(jsonb, integer[], jsonb, jsonb, text[], boolean) IS
-'internal: the columns of a Relation message that may be hidden ones';
 
 -- Returns "columns" and "last_column" for a new partition: the earlier columns of its root that still exist, with the
 -- partition's own numbers.  The later descriptions tell those numbers, because root and partition have the same names.

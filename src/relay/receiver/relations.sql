@@ -38,7 +38,7 @@ BEGIN
 					AND NOT (a.attnotnull AND r -> 'nullable' = 'true')
 					AND (d -> 'type' = jsonb_build_object('oid', r -> 'type')
 						OR (a.atttypid = (r ->> 'type')::oid AND a.atttypid < 10000))) IS NOT TRUE)
-			AND kafka.relay_list_hidden("table") = '{}'
+			AND kafka.relay_list_hidden("table") = '{}' AND NOT description @? '$.reading.hidden[*]'
 		FROM kafka.relay_table
 		WHERE source_oid = (relation ->> 'oid')::oid AND EXISTS (SELECT FROM pg_class WHERE oid = "table"));
 END $$;
@@ -109,8 +109,9 @@ $$;
 COMMENT ON FUNCTION kafka.relay_infer_columns(jsonb, jsonb, jsonb, jsonb, text[]) IS
 'internal: the columns of a Relation message, as in a description';
 
--- Of a table that was dropped since, the columns that have kept their names are taken for the same.  But if a hidden
--- column has lost its name, any column outside the key may be that one.
+-- Returns "earlier" itself if the message shows nothing new.  A table that was dropped since has no "later".  For the
+-- guess, its columns that have kept their names are taken for the same, or only those of the key if a hidden column has
+-- lost its name.
 CREATE FUNCTION kafka.relay_infer_table(relation jsonb, catalog jsonb, earlier jsonb, later jsonb, hidden text[])
 RETURNS jsonb LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -119,7 +120,8 @@ DECLARE
 	part text := CASE relation ->> 'identity' WHEN 'd' THEN 'primary_key' ELSE 'identity_index' END;
 	inferred jsonb;
 BEGIN
-	later := coalesce(later, jsonb_build_object('last_column', (earlier -> 'last_column')::integer + cardinality(names),
+	later := coalesce(later, jsonb_build_object('dropped', true,
+		'last_column', (earlier -> 'last_column')::integer + cardinality(names),
 		'columns', ARRAY(SELECT c FROM jsonb_array_elements(earlier -> 'columns') c
 			WHERE c ->> 'name' = ANY (CASE WHEN hidden <@ names THEN names ELSE key END))));
 	inferred := kafka.relay_replace_columns(earlier - 'doubted',
@@ -143,6 +145,18 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_infer_table(jsonb, jsonb, jsonb, jsonb, text[]) IS
 'internal: the description of the table of a Relation message';
+
+-- Does the catalog account for all that a message has shown?  Then the table has its old file, so no command has
+-- rewritten a value, and each column has a type that one of the descriptions gives it.
+CREATE FUNCTION kafka.relay_is_explained(inferred jsonb, earlier jsonb, later jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT (later -> 'file' = earlier -> 'file') IS TRUE AND NOT inferred @? '$.columns.uncertain' AND NOT EXISTS (
+		SELECT * FROM jsonb_to_recordset(inferred -> 'columns') c (number integer, type jsonb, typmod integer)
+		EXCEPT
+		SELECT * FROM jsonb_to_recordset((earlier -> 'columns') || (later -> 'columns'))
+			c (number integer, type jsonb, typmod integer))
+$$;
+COMMENT ON FUNCTION kafka.relay_is_explained(jsonb, jsonb, jsonb) IS 'internal: whether an inference is exact';
 
 -- Only commands on an ancestor can alter inherited columns.  These have the same names in the whole tree at any time,
 -- but other numbers.  The message of another leaf may have brought the ancestor up to date already.
@@ -179,7 +193,7 @@ COMMENT ON FUNCTION kafka.relay_infer_ancestor(jsonb, jsonb, jsonb, jsonb, jsonb
 'internal: the description of an ancestor of the table of a Relation message';
 
 -- Returns the descriptions of a table and of its ancestors, these first: the copies' own, and those of the catalog.  A
--- new partition has begun with the columns of its root's copy.
+-- new partition has begun with the columns of its root's copy, and has no stamp that could prove a name.
 CREATE FUNCTION kafka.relay_list_line(id jsonb, catalog jsonb, OUT copy regclass, OUT earlier jsonb, OUT later jsonb)
 RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -194,7 +208,8 @@ BEGIN
 		FROM jsonb_array_elements(coalesce(earlier, later) -> 'parents') p, kafka.relay_list_line(p, catalog) l;
 	IF earlier IS NULL THEN
 		SELECT * INTO root FROM kafka.relay_list_line(later -> 'parents' -> 0, catalog) LIMIT 1;
-		earlier := later - 'membership' || '{"inserts_published": true}';
+		earlier := (later - '{membership, steady}'::text[]) #- '{stamps, versions}'
+			|| '{"inserts_published": true}';
 		IF later ? 'bound' AND root.earlier -> 'columns' <> root.later -> 'columns' THEN
 			earlier := earlier - '{primary_key, identity_index}'::text[]
 				|| jsonb_strip_nulls(jsonb_build_object('primary_key', root.earlier -> 'primary_key'))
@@ -218,6 +233,8 @@ DECLARE
 	gone jsonb[];
 	was_dropped boolean;
 	descriptions jsonb[];
+	is_changed boolean;
+	rivals jsonb;
 BEGIN
 	DELETE FROM kafka.relay_table
 	WHERE source_oid = (relation ->> 'oid')::oid AND NOT EXISTS (SELECT FROM pg_class WHERE oid = "table");
@@ -251,17 +268,36 @@ BEGIN
 		leaf.earlier := kafka.relay_place_dropped(kafka.relay_list_columns(relation), gone, leaf.earlier, leaf.later,
 			hidden);
 	END IF;
+	leaf.earlier := kafka.relay_inherit_lost(leaf.earlier, line.earlier, hidden);
 	inferred := kafka.relay_infer_table(relation, catalog, leaf.earlier, leaf.later, hidden);
-	IF inferred = leaf.earlier AND leaf.copy IS NOT NULL THEN
-		RETURN false;
+
+	-- A dropped table owes no mask: a column moves only to the left, where all places have the guessed one as a rival.
+	SELECT jsonb_agg(r) INTO rivals
+	FROM kafka.relay_list_rivals(relation,
+		ARRAY(SELECT (c -> 'number')::integer FROM jsonb_array_elements(inferred -> 'columns') c), leaf.earlier,
+		leaf.later, catalog -> 'has_triggers' = 'true') r
+	WHERE leaf.later IS NOT NULL;
+	is_changed := inferred <> leaf.earlier OR leaf.copy IS NULL;
+	IF is_changed THEN
+		descriptions := ARRAY(
+			SELECT d - '{digest, empty, partitions}'::text[]
+				|| jsonb_build_object('reading', kafka.relay_recall_reading(l.earlier, hidden))
+			FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later),
+				kafka.relay_infer_ancestor(l.earlier, l.later, inferred, leaf.earlier, leaf.later) d
+			WHERE d -> 'oid' <> relation -> 'oid' AND (d <> l.earlier OR l.copy IS NULL))
+			|| (inferred - '{digest, empty}'::text[]
+				|| jsonb_build_object('reading', kafka.relay_recall_reading(leaf.earlier, hidden)));
+		IF rivals IS NOT NULL OR EXISTS (SELECT FROM unnest(line.earlier) d WHERE d @? '$.columns.uncertain')
+			OR NOT kafka.relay_is_explained(inferred, leaf.earlier, leaf.later)
+		THEN
+			descriptions := ARRAY(SELECT d || '{"guessed": true}' FROM unnest(descriptions) d);
+		END IF;
+		PERFORM kafka.relay_follow(jsonb_build_object('late', true, 'descriptions',
+			ARRAY(SELECT t FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'type') || descriptions));
 	END IF;
-	descriptions := ARRAY(SELECT t FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'type') || ARRAY(
-		SELECT d - '{digest, empty, partitions}'::text[]
-		FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later),
-			kafka.relay_infer_ancestor(l.earlier, l.later, inferred, leaf.earlier, leaf.later) d
-		WHERE d -> 'oid' <> relation -> 'oid' AND (d <> l.earlier OR l.copy IS NULL));
-	PERFORM kafka.relay_follow(jsonb_build_object('late', true,
-		'descriptions', descriptions || (inferred - '{digest, empty}'::text[])));
-	RETURN true;
+	PERFORM kafka.relay_owe_masks((relation ->> 'oid')::oid,
+		ARRAY(SELECT (e ->> 'oid')::oid FROM unnest(line.earlier) e), rivals)
+	WHERE rivals IS NOT NULL;
+	RETURN is_changed;
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_relation(jsonb, jsonb) IS 'internal: alters a copy by a Relation message';

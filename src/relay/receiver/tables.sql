@@ -238,7 +238,7 @@ RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	UPDATE kafka.relay_table t
 	SET description = received - '{attached_empty, missing_types, moved, moved_empty, succeeds, written}'::text[]
-			- '{altered_columns, published_before, repeatable, snapshot, unattached, xid}'::text[]
+			- '{altered_columns, guessed, published_before, repeatable, snapshot, unattached, xid}'::text[]
 			|| notes,
 		obstacle = reason, obstacle_hint = hint,
 		doubt = CASE WHEN received -> 'logged' = 'false' THEN NULL ELSE doubt END,
@@ -291,6 +291,8 @@ BEGIN
 	-- After an upgrade there is no earlier description, so a renamed column is dropped and added (upgrade.sql).
 	IF NOT is_new AND known.description IS NULL THEN
 		masks := kafka.relay_list_renamed_masks(known."table", kafka.relay_add_inherited(plan.shape));
+	ELSIF known.description ? 'owed_masks' THEN
+		masks := kafka.relay_list_owed_masks(known.description, received);
 	END IF;
 	known := kafka.relay_shape_copy(known, kafka.relay_add_inherited(plan.shape), plan.obstacle IS NOT NULL);
 	PERFORM kafka.relay_hide_renamed(masks) WHERE masks IS NOT NULL;

@@ -59,6 +59,11 @@ PG_FUNCTION_INFO_V1(tk_relay_list_hidden);
 	"WHERE attrelid = ($1::jsonb ->> 'oid')::oid AND a.attnum > 0 AND s.attnum = -1 AND a.xmin = s.xmin " \
 	"AND a.cmin = s.cmin)"
 
+/* A transaction that is older than the slot's catalog_xmin has ended before any change that the slot still sends. */
+#define LIST_STEADY_COLUMNS \
+	"ARRAY(SELECT attnum FROM pg_attribute a, pg_replication_slots WHERE attrelid = id AND attnum > 0 " \
+	"AND slot_name = 'kafka_relay_NAME' AND age(a.xmin) > age(catalog_xmin))"
+
 #define READ_CATALOG \
 	"WITH RECURSIVE line (id) AS (SELECT ($1::jsonb ->> 'oid')::oid " \
 	"UNION SELECT inhparent FROM line JOIN pg_inherits ON inhrelid = id), " \
@@ -66,7 +71,8 @@ PG_FUNCTION_INFO_V1(tk_relay_list_hidden);
 	"FROM jsonb_array_elements($1::jsonb -> 'columns') c) " \
 	"SELECT jsonb_build_object('references', ARRAY(TABLE types), " \
 	"'types', ARRAY(SELECT kafka_relay_NAME.describe_type(reference) FROM types WHERE reference <> '{}'), " \
-	"'tables', ARRAY(SELECT d FROM line, kafka_relay_NAME.describe_table(id) d WHERE d ->> 'is' = 'table' " \
+	"'tables', ARRAY(SELECT d || jsonb_build_object('steady', " LIST_STEADY_COLUMNS ") " \
+	"FROM line, kafka_relay_NAME.describe_table(id) d WHERE d ->> 'is' = 'table' " \
 	"ORDER BY kafka_relay_NAME.count_ancestors(id)), " \
 	"'has_triggers', " HAS_TRIGGERS ", 'never_detached', " WAS_NEVER_DETACHED ", " \
 	"'wanted', ARRAY(SELECT id::bigint FROM line WHERE kafka_relay_NAME.is_wanted(id)))"

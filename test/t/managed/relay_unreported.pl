@@ -42,6 +42,32 @@ my %cases = (
 		[q(ALTER TABLE T DROP note; ALTER TABLE T RENAME email TO note; ALTER TABLE T ADD email text;
 			INSERT INTO T VALUES (1, 'secret', 'e'); UPDATE T SET email = 'f')],
 		'c {id:1,note:UNKNOWN} u {id:1,note:UNKNOWN}' ],
+	restored => [ '(id int PRIMARY KEY, email text, note text)', $hide,
+		[ q(ALTER TABLE T RENAME note TO x; ALTER TABLE T RENAME email TO note; INSERT INTO T VALUES (1, 'secret', 'n')),
+			'ALTER TABLE T DROP note; ALTER TABLE T RENAME x TO note; ALTER TABLE T ADD x text' ],
+		qr/^c \{id:1(?:,(?:note|x):(?:UNKNOWN|n))*\}$/ ],
+	# The first message suggests that email is dropped. In the second one it has moved to the left.
+	misread => [ '(id int PRIMARY KEY, a text, note text, email text)', $hide,
+		[ q(ALTER TABLE T DROP note; ALTER TABLE T RENAME email TO note; ALTER TABLE T ADD x text;
+				INSERT INTO T VALUES (1, 'a', 'secret', 'x')),
+			q(ALTER TABLE T DROP a; ALTER TABLE T RENAME note TO a; INSERT INTO T VALUES (2, 'secret', 'x')),
+			'ALTER TABLE T DROP a' ], 'c {a:a,id:1,note:UNKNOWN,x:UNKNOWN} c {a:UNKNOWN,id:2,x:UNKNOWN}' ],
+	misread_tree => [ "(id int PRIMARY KEY, a text, note text, email text) $tree;
+			CREATE TABLE T_2 PARTITION OF T FOR VALUES IN (2)", $hide,
+		[ q(ALTER TABLE T DROP note; ALTER TABLE T RENAME email TO note; ALTER TABLE T ADD x text;
+				INSERT INTO T VALUES (1, 'a', 'secret', 'x')),
+			q(ALTER TABLE T DROP a; ALTER TABLE T RENAME note TO a; INSERT INTO T VALUES (2, 'secret', 'x')),
+			'ALTER TABLE T DROP a' ], 'c {a:a,id:1,note:UNKNOWN,x:UNKNOWN} c {a:UNKNOWN,id:2,x:UNKNOWN}' ],
+	# Only the message has seen that contact was called email.
+	owed => [ $users, $hide,
+		[ q(ALTER TABLE T DROP email, ADD contact text, ADD city text; ALTER TABLE T RENAME contact TO email;
+				INSERT INTO T VALUES (1, 'n', 'secret', 'c')), 'ALTER TABLE T RENAME email TO contact' ],
+		'c {city:c,id:1,note:n}' ],
+	# No command has touched the column with the default, which therefore can't have had another name.
+	untouched => [ q((id int PRIMARY KEY, email text, state text DEFAULT 'new')), $hide,
+		[ q(INSERT INTO T VALUES (1, 'secret', 's')),
+			q(ALTER TABLE T DROP email, ADD city text; UPDATE T SET city = 'c') ],
+		'c {id:1,state:s} u {city:c,id:1,state:s}' ],
 	gone => [ $users, $hide,
 		[ q(ALTER TABLE T DROP note; ALTER TABLE T RENAME email TO note; INSERT INTO T VALUES (1, 'secret')),
 			'DROP TABLE T' ], 'c {id:1,note:UNKNOWN}' ],
@@ -126,9 +152,11 @@ foreach my $name (sort keys %cases)
 }
 is(list_rows('latter'),   'c {id:1}',         'a renamed table has its new topic at once');
 is(list_rows('reported'), 'c {a:a,b:b,id:1}', 'a later migration that is reported withholds no value');
-query($relay, q(SELECT kafka.resync('ru', 'same_names')));
+query($relay, qq(SELECT kafka.resync('ru', '$_'))) foreach qw(same_names owed);
 catch_up($relay);
 is_deeply(fold_topic('ru.public.same_names'), ['{"id":1}'], 'the mask has followed an uncertain column');
+is_deeply(fold_topic('ru.public.owed'), ['{"city":"c","id":1,"note":"n"}'],
+	'a column that may have had a hidden name is hidden');
 is(scalar(grep { /secret/ } map { list_changes("ru.public.$_") } keys %cases), 0, 'no record has a hidden value');
 is(logged($relay, qr/secret/), 0, '... nor has the log');
 

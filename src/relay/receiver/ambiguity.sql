@@ -1,0 +1,135 @@
+-- ambiguity.sql
+--	  Keeps hidden values hidden if several histories of migrations explain a Relation message.
+--
+-- For example, users had (id, note, email), where email is hidden, and now has email under the name note, and a new
+-- column.  The second place of a message (id, note, email) may be either column.  numbers.sql guesses one, and its
+-- "rivals" are the other columns that fit that place.  Two rules make a wrong guess harmless:
+--
+-- 1. If a rival is hidden, the column is "uncertain".  The tap withholds its values, and a repair follows.
+-- 2. If the guessed column is hidden, a rival may have had its name.  So the rival is "owed" the mask, and gets it with
+--    the next description from the source.
+--
+-- A guess is never evidence.  So a description that the relay has inferred keeps the "reading": what the source's own
+-- last description has said.
+
+-- Returns the field "reading" for the description that follows "earlier".  It remembers the numbers of all columns that
+-- have been hidden since, because a wrong guess can drop such a column from the copy.
+CREATE FUNCTION kafka.relay_recall_reading(earlier jsonb, hidden text[]) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(earlier -> 'reading', jsonb_build_object(
+			'columns', ARRAY(SELECT jsonb_build_object('number', number, 'name', name,
+					'key', name = ANY (identity) OR (earlier -> 'primary_key' -> 'columns' ? name) IS TRUE)
+				FROM kafka.relay_list_identity(earlier) identity,
+					jsonb_to_recordset(earlier -> 'columns') c (number integer, name text)),
+			'last_column', earlier -> 'last_column',
+			'stamps', jsonb_build_object('versions', earlier #> '{stamps, versions}')))
+		|| jsonb_build_object('hidden', ARRAY(
+			SELECT jsonb_array_elements(earlier #> '{reading, hidden}')
+			UNION SELECT m -> 'number' FROM jsonb_array_elements(earlier -> 'owed_masks') m
+			UNION SELECT c -> 'number' FROM jsonb_array_elements(earlier -> 'columns') c
+				WHERE c ->> 'name' = ANY (hidden)
+			ORDER BY 1))
+$$;
+COMMENT ON FUNCTION kafka.relay_recall_reading(jsonb, text[]) IS 'internal: the last columns from the source';
+
+-- The message of one partition can drop a hidden column from the copies of all.  Returns the description of another
+-- partition with a reading that knows of it.  "line" has the descriptions of that partition and of its ancestors.
+CREATE FUNCTION kafka.relay_inherit_lost(earlier jsonb, line jsonb[], hidden text[]) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN count(*) = 0 THEN earlier ELSE earlier
+		|| jsonb_build_object('reading', kafka.relay_recall_reading(earlier, hidden || array_agg(c ->> 'name'))) END
+	FROM unnest(line) ancestor, jsonb_array_elements(ancestor #> '{reading, columns}') c
+	WHERE ancestor -> 'oid' <> earlier -> 'oid' AND ancestor #> '{reading, hidden}' @> (c -> 'number')
+		AND kafka.relay_find_column(ancestor, 'number', c -> 'number') IS NULL
+$$;
+COMMENT ON FUNCTION kafka.relay_inherit_lost(jsonb, jsonb[], text[]) IS
+'internal: tells a partition of the hidden columns that its ancestors have lost';
+
+-- Lists the rivals at each place of a message, whose columns numbers.sql has given these "numbers".
+--
+-- Two things are taken on trust, unless another column has the name by now.  A message that looks like the source's
+-- last description has the same columns, if an event trigger would have reported a change.  And a column of the key is
+-- no column from outside the key, because a record needs its key.
+CREATE FUNCTION kafka.relay_list_rivals(relation jsonb, numbers integer[], earlier jsonb, later jsonb,
+	has_triggers boolean, OUT name text, OUT number integer, OUT rival integer, OUT rival_name text)
+RETURNS SETOF record LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	WITH message AS MATERIALIZED (
+		SELECT names, reading, old_key, kafka.relay_list_identity(relation) AS key,
+			kafka.relay_list_identity(later) AS new_key,
+			old_key = ARRAY(SELECT n FROM unnest(names) n WHERE n = ANY (old_key)) AS has_old_key,
+			has_triggers AND NOT earlier ? 'reading' AND names = kafka.relay_list_columns(earlier) AS looks_reported
+		FROM kafka.relay_list_columns(relation) names, kafka.relay_recall_reading(earlier, '{}') reading,
+			LATERAL (SELECT ARRAY(SELECT c.name FROM jsonb_to_recordset(reading -> 'columns') c (name text, key boolean)
+				WHERE c.key)) k (old_key)
+	), candidates AS MATERIALIZED (
+		SELECT c.* FROM message, kafka.relay_list_candidates(reading,
+			CASE WHEN later ? 'dropped' THEN later || '{"columns": []}' ELSE later END, names) c
+	), places AS (
+		-- With REPLICA IDENTITY FULL a message shows no key.
+		SELECT p.*, looks_reported AND NOT is_name_taken AS is_reported, c.old_name = ANY (old_key) AND (
+			(p.name = ANY (key) AND c.new_name = ANY (new_key))
+			OR (p.name = c.old_name AND NOT is_name_taken AND (p.name = ANY (key) OR key = '{}'))) AS is_key
+		FROM message CROSS JOIN unnest(names, numbers) WITH ORDINALITY p (name, number, place)
+			LEFT JOIN candidates c USING (number)
+			CROSS JOIN LATERAL (SELECT EXISTS (
+				SELECT FROM candidates o WHERE o.new_name = p.name AND o.number <> p.number)) t (is_name_taken))
+	SELECT p.name, p.number, c.number, c.new_name
+	FROM message, places p JOIN candidates c ON p.place BETWEEN c.first_place AND c.last_place AND c.number <> p.number
+	WHERE is_reported IS NOT TRUE AND (is_key IS NOT TRUE OR (c.old_name = ANY (old_key) AND NOT has_old_key))
+$$;
+COMMENT ON FUNCTION kafka.relay_list_rivals(jsonb, integer[], jsonb, jsonb, boolean) IS
+'internal: the other columns that fit the places of a Relation message';
+
+-- Returns the numbers of the columns whose values the tap must withhold.  "hidden" has the names that the copy hides.
+CREATE FUNCTION kafka.relay_list_uncertain(relation jsonb, numbers integer[], earlier jsonb, later jsonb, hidden text[],
+	has_triggers boolean)
+RETURNS integer[] LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	WITH secret (number) AS (
+		SELECT jsonb_array_elements(kafka.relay_recall_reading(earlier, hidden) -> 'hidden')::integer
+	), masked (number) AS (
+		SELECT number FROM jsonb_to_recordset(earlier -> 'columns') c (number integer, name text)
+		WHERE name = ANY (hidden))
+	SELECT ARRAY(
+		-- A partition's copy may have newer names than its description, by the message of another partition.
+		SELECT number FROM kafka.relay_list_rivals(relation, numbers, earlier, later, has_triggers)
+		WHERE rival IN (TABLE secret) OR (rival_name = ANY (hidden) AND rival <= (earlier -> 'last_column')::integer)
+		UNION
+		-- A hidden column that the copy has lost by a wrong guess
+		(SELECT unnest(numbers) INTERSECT TABLE secret EXCEPT TABLE masked)
+		UNION
+		SELECT number FROM unnest(kafka.relay_list_columns(relation), numbers) p (name, number)
+		WHERE earlier -> 'doubted' ? name AND name <> ALL (kafka.relay_list_identity(relation)))
+$$;
+COMMENT ON FUNCTION kafka.relay_list_uncertain(jsonb, integer[], jsonb, jsonb, text[], boolean) IS
+'internal: the columns of a Relation message that may be hidden ones';
+
+-- Adds to the field "owed_masks" of a table's description.  "rivals" has the rows of kafka.relay_list_rivals().  Call
+-- this when the copy has followed the message, so that rules for columns have seen its names.  "line" has the OIDs of
+-- the table and its ancestors, any of which may have the mask.
+CREATE FUNCTION kafka.relay_owe_masks(id oid, line oid[], rivals jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	WITH needed (mask) AS (
+		SELECT jsonb_build_object('number', r.rival, 'pipeline', m.pipeline, 'of', t.source_oid::bigint,
+			'mask', coalesce(m.mask, '"omit"'))
+		FROM kafka.published_masks() m JOIN kafka.relay_table t USING ("table")
+			JOIN jsonb_to_recordset(rivals) r (name name, rival integer) ON r.name = m."column"
+		WHERE t.source_oid = ANY (line) AND m.sent_as <> 'clear' AND m.decided_by NOT IN ('outbox', 'missing_type'))
+	UPDATE kafka.relay_table
+	SET description = description || jsonb_build_object('owed_masks',
+		ARRAY(TABLE needed UNION SELECT jsonb_array_elements(description -> 'owed_masks')))
+	WHERE source_oid = id AND EXISTS (TABLE needed)
+$$;
+COMMENT ON FUNCTION kafka.relay_owe_masks(oid, oid[], jsonb) IS 'internal: notes the masks that rivals must get';
+
+-- Returns the owed masks for kafka.relay_hide_renamed(), if "received" is from the source.  An inferred description
+-- passes them on instead.
+CREATE FUNCTION kafka.relay_list_owed_masks(earlier jsonb, received jsonb) RETURNS jsonb
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_agg(jsonb_build_object('pipeline', m.pipeline, 'table', t."table"::oid, 'column', c.name,
+		'mask', m.mask))
+	FROM jsonb_to_recordset(earlier -> 'owed_masks') m (number integer, pipeline name, of oid, mask jsonb)
+		JOIN jsonb_to_recordset(received -> 'columns') c (number integer, name text) USING (number)
+		JOIN kafka.relay_table t ON t.source_oid = m.of
+	WHERE NOT received ? 'owed_masks'
+$$;
+COMMENT ON FUNCTION kafka.relay_list_owed_masks(jsonb, jsonb) IS 'internal: the masks that rivals get now';
