@@ -152,9 +152,11 @@ run_audit(void *data)
 	}
 	if (audit->error.status == TK_KAFKA_OK)
 		register_missing(audit);
+
+	/* A subject may have been deleted for good since it was examined, and then its schema has got another id. */
 	for (int i = 0; i < audit->n && audit->error.status == TK_KAFKA_OK; i++)
 	{
-		if (tk_is_id_lost(&audit->schemas[i]))
+		if (tk_is_id_lost(&audit->schemas[i]) || audit->schemas[i].is_registered)
 			audit->schemas[i].fate = find_fate(audit, &audit->schemas[i]);
 	}
 }
