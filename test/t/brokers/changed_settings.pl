@@ -80,6 +80,8 @@ foreach my $policy ('compact,delete', 'delete')
 	# The poll that notices the new partition has also seen the policy.
 	KafkaRequest::add_partitions(broker(), 'cs.public.large', ++$partitions) == 0 or die "no new partition\n";
 	wait_until { logged($node, qr/"cs.public.large" .* has $partitions partitions/) } 'the next poll';
+	wait_until { query($node, q(SELECT partitions FROM kafka.written_topic WHERE topic = 'cs.public.large'))
+		== $partitions } 'its commit';
 	is(query($node, $compacted), 't', '... and the topic counts as compacted again');
 }
 

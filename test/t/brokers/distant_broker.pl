@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use Proxy;
+use Scenario qw(hold_at);
 use Test::More;
 use TransactionalKafka;
 
@@ -24,7 +25,9 @@ create_pipeline($node, 'far', tables => ['far'], options => { checkpoint_interva
 my $rows = by_tier(6, 15);
 foreach my $i (1 .. $rows)
 {
-	query($node, 'INSERT INTO far DEFAULT VALUES');
+	hold_at($node, 'after-prepare-commit', sub { query($node, 'INSERT INTO far DEFAULT VALUES') },
+		broker => $proxy->address);
+	set_failpoint($node, '');
 	is(query($node, "SELECT kafka.wait_for(pipeline => 'far', timeout => '5min')"), 't', "row $i is there");
 }
 

@@ -292,7 +292,7 @@ my $synced = 0;
 # one from the time of a change.
 sub sync
 {
-	my $line = qr/^dbz_them\.public\.oracle_sync\t\{"id":${\ ++$synced}\}\t/m;
+	my $line = qr/^dbz_them\.public\.oracle_sync\t\{"id":${\ ++$synced}\}\t.*\ndbz_them\.transaction\t.*\n/m;
 
 	query($node, "INSERT INTO oracle_sync VALUES ($synced)");
 	wait_until

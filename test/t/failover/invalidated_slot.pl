@@ -32,6 +32,7 @@ wait_until { query($standby, "SELECT 1, pg_wal_replay_resume() FROM pg_locks WHE
 
 wait_until { query($standby, q(SELECT to_regclass('replayed'))) } 'replay to go on';
 is(logged($standby, qr/terminating process $keeper to release replication slot/), 1, 'replay has asked for the slot');
-isnt(worker_pid($standby, 'conflict'), $keeper, '… and the keeper has ended');
+ok((wait_until { (worker_pid($standby, 'conflict') // 0) != $keeper } 'the end of the keeper'),
+	'… and the keeper has ended');
 
 done_testing();

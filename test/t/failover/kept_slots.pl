@@ -141,6 +141,7 @@ subtest 'DROP DATABASE and DROP EXTENSION' => sub {
 		create_server($primary, database => $database);
 		query($primary, "CREATE TABLE $database (id int PRIMARY KEY)", database => $database);
 		create_pipeline($primary, $database, tables => [$database], database => $database);
+		$primary->wait_for_catchup($standby);
 		wait_until { state($standby, $database, database => $database) eq 'standby' } "the slot in $database";
 	}
 	query($primary, q(CALL kafka.pause('doomed')), database => 'doomed');

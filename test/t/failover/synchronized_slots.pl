@@ -28,6 +28,7 @@ create_server($primary);
 table_pipeline($primary, 'synced');
 my $slot = pipeline_field($primary, 'synced', 'slot_name');
 my $rows = 1;
+$primary->wait_for_catchup($standby);
 
 # Until then the standby keeps a slot of its own, which would be in the way of the copy.
 wait_for_state($standby, 'synced', 'standby');

@@ -30,10 +30,15 @@ query($node, q(CALL kafka.resume('earlier')));
 my $stored = q(SELECT string_agg(s, ' ' ORDER BY s) FROM kafka.written_schema, convert_from(subject, 'UTF8') s);
 is((wait_until { query($node, $stored) } 'stored schemas') =~ s/earlier\.//gr,
 	'own-key own-value public.a-key public.a-value public.a-value', 'all versions that records have are stored');
+
+# An audit between the two requests would register the subject again.
+my $auditor = worker_pid($node, 'earlier');
+freeze($auditor);
 foreach my $query ('', '?permanent=true')
 {
 	($registry->ask(DELETE => "subjects/earlier.own-value$query"))[0] == 200 or die "the subject stays\n";
 }
+kill 'CONT', $auditor;
 is((wait_until { query($node, $shown) } 'a warning'), 'b rows_missing', 'the loss of such a schema is noticed');
 query($node, q(CALL kafka.repair('earlier', 'b')));
 

@@ -176,10 +176,15 @@ my $real = SchemaRegistry->new(compatibility => 'BACKWARD');
 create_server($node, name => 'real', options => { 'schema.registry.url' => $real->url });
 query($node, 'CREATE TABLE c (id int PRIMARY KEY, n int); INSERT INTO c VALUES (1, 1)');
 create_pipeline($node, 'purged', server => 'real', tables => ['c'], options => { format => 'avro' });
+
+# An audit between the two requests would register the subject again.
+my $auditor = worker_pid($node, 'purged');
+freeze($auditor);
 foreach my $query ('', '?permanent=true')
 {
 	($real->ask(DELETE => "subjects/purged.public.c-value$query"))[0] == 200 or die "the subject stays\n";
 }
+kill 'CONT', $auditor;
 is(await_warnings(), 'c rows_missing', 'a lost schema of values leaves the keys as they are');
 follow_warning_hint($node, 'c', 'rows_missing', [qr/repair/]);
 is(verify($node, 'purged', 'c') . shown(), 'equal: 1 matching, 1 damaged_records', '... and the hint works');

@@ -243,8 +243,17 @@ sub wrong_guesses { return logged($node, qr/pipeline "$_[0]" restarts: it has pa
 
 # The reference stops at each probe, and stores its number.
 set_mode('never');
-query($node, q(CALL kafka.resume('lt_never')));
-query($node, q(CALL kafka.skip('lt_never'))) while stops('lt_never');
+
+# The call fails if the worker has reached the next probe before the call sees it run.
+sub go_on_by
+{
+	my ($procedure) = @_;
+
+	eval { query($node, "CALL kafka.$procedure('lt_never')"); 1 } or $@ =~ /"lt_never" has stopped \(failed\)/ or die $@;
+	return;
+}
+go_on_by('resume');
+go_on_by('skip') while stops('lt_never');
 all_sent($node, 'lt_never');
 query($node, q(CALL kafka.pause('lt_never')));
 is(query($node, q(SELECT count(*) FROM kafka.skipped)), $probes, 'the reference has skipped each probe');

@@ -67,13 +67,16 @@ $container->log_shows(qr/ERROR:  could not connect to the source.*\n.*Trying aga
 like(run_script(['health']), qr/^1: unhealthy\nthe variables are not applied yet/,
 	'... and the container is unhealthy');
 
-# The slot's creation waits for this transaction.
+# The slot's creation waits for this transaction. Until that has begun, the lock keeps the container from trying again.
+my $gate = open_session($relay);
+$gate->(q(SELECT pg_advisory_lock(hashtext('kafka-relay apply'))));
 $source->start;
 my $writer = open_session($source);
 $writer->(q(BEGIN; INSERT INTO orders VALUES (2, '4222')));
+$gate->('SELECT pg_advisory_unlock_all()');
 wait_until { list_leftovers($source) =~ /^kafka_relay_boxed\nkafka_relay_boxed\n/ } 'the slot';
 my @family = map { ($_, TransactionalKafka::children($_)) } TransactionalKafka::children($relay->{_pid});
-my $arguments = join "\n", map { slurp_file("/proc/$_/cmdline") } grep { -e "/proc/$_" } @family;
+my $arguments = join "\n", map { eval { slurp_file("/proc/$_/cmdline") } // () } @family;
 like($arguments, qr/kafka_relay[.]startup\0watch/, 'the container tries again by itself');
 unlike($arguments, qr/not_to_be_shown/, 'no process has a password in its arguments');
 $container->kill_all;

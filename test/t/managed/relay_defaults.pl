@@ -54,7 +54,13 @@ is(list_objects(), $objects, 'that attempt has changed nothing at the source');
 pause_first();
 stop_applying($first, $source);
 $objects = list_objects();
+
+# Heartbeats aren't faster in a test, so the second relay must watch for the usual time.
+query($second, 'ALTER SYSTEM SET transactional_kafka.test_speedup = 1');
+$second->reload;
 like(try_sql($second, $create_relay), $refusal, 'a relay with a free slot and a paused pipeline is alive too');
+query($second, 'ALTER SYSTEM RESET transactional_kafka.test_speedup');
+$second->reload;
 is(query($second, 'SELECT count(*) FROM kafka.relays'), 0, 'the refused relay is gone');
 is(list_objects() . query($source, $claimed), $objects . $id, 'the refused relay has changed nothing at the source');
 query($first, q(ALTER SUBSCRIPTION kafka_relay_df ENABLE; CALL kafka.resume('df')));

@@ -15,15 +15,15 @@ sub begin_relay
 	my ($name) = @_;
 	my $relay = new_relay($name);
 
-	create_relay($relay, 'rd', $source, q(exclude => 'public[.](sessions|tokens)', options => '{"adopt": true}'));
-	query($relay, q(CALL kafka.create_pipeline('rd', 'kafka', options => '{"include": ".*", "exclude": ".*[.]audits",
+	create_relay($relay, 'rdv', $source, q(exclude => 'public[.](sessions|tokens)', options => '{"adopt": true}'));
+	query($relay, q(CALL kafka.create_pipeline('rdv', 'kafka', options => '{"include": ".*", "exclude": ".*[.]audits",
 		"envelope": "plain", "topic_partitions": 1, "tables": {"patients": {"where": "id < 10"}}}')));
 	catch_up($relay);
 	return $relay;
 }
 
 sub list_sent   { return query($_[0], q(SELECT string_agg("table"::text, ' ' ORDER BY topic) FROM kafka.pipeline_tables)); }
-sub list_values { return join ' ', sort map { value($_)->{v} } consume_until("rd.public.$_[0]", $_[1]); }
+sub list_values { return join ' ', sort map { value($_)->{v} } consume_until("rdv.public.$_[0]", $_[1]); }
 
 sub list_unsent
 {
@@ -63,7 +63,7 @@ is(list_values('patients', 3), 'open open swapped', 'the new table of a filtered
 sub follow_hint
 {
 	my ($table) = @_;
-	my $hint = query($old, "SELECT hint FROM kafka.check('kafka', 'rd') WHERE item = 'table public.$table'");
+	my $hint = query($old, "SELECT hint FROM kafka.check('kafka', 'rdv') WHERE item = 'table public.$table'");
 
 	query($old, $hint =~ /(SELECT kafka\.add_table.*)\.$/ ? $1 : die "no call in: $hint");
 	catch_up($old);
@@ -87,11 +87,11 @@ my $new = begin_relay('new');
 
 is(list_sent($new), 'orders orders_2027 orders_v2 patients sessions_2', 'a successor holds the same tables back');
 is(list_values('orders_2027', 2), 'open swapped', '... and sends a new table that has no hidden rows');
-is_deeply([ sort grep { /^rd\.public\./ } KafkaRequest::list_topics(broker()) ],
-	[ map { "rd.public.$_" } qw(orders orders_2027 orders_v2 patients patients_2 patients_old sessions_2) ],
+is_deeply([ sort grep { /^rdv\.public\./ } KafkaRequest::list_topics(broker()) ],
+	[ map { "rdv.public.$_" } qw(orders orders_2027 orders_v2 patients patients_2 patients_old sessions_2) ],
 	'no other table has got a topic');
 
-query($new, q(SELECT kafka.add_table('rd', 'logins')));
+query($new, q(SELECT kafka.add_table('rdv', 'logins')));
 catch_up($new);
 is(list_values('logins', 2), 'private private', 'add_table sends a table that was held back');
 

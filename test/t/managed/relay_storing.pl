@@ -13,13 +13,13 @@ use TransactionalKafka;
 my $source = new_source('source');
 my $relay  = new_relay('relay');
 
-# Returns the warnings that a migration causes, and dismisses them.
+# Returns the warnings that a migration causes, and dismisses them. Those about the subscription pass by themselves.
 sub warnings_after
 {
 	query($source, $_) foreach @_;
 	catch_up($relay);
 	my $warnings = query($relay, q(SELECT string_agg(concat_ws(' ', "table", kind), ', ' ORDER BY "table"::text, kind)
-		FROM kafka.warnings WHERE kind <> 'no_key'));
+		FROM kafka.warnings WHERE kind NOT IN ('no_key', 'subscription_stopped', 'subscription_copying')));
 	query($relay, q(SELECT kafka.dismiss_warnings(name) FROM kafka.pipeline));
 	return $warnings;
 }

@@ -116,6 +116,9 @@ wait_until { query($source, 'SHOW log_statement') eq 'all' } 'the setting';
 my $log_end = -s $source->logfile;
 query($relay, q(CALL kafka.verify('vy')));
 my %readers = map { $_ => 1 } slurp_file($source->logfile, $log_end) =~ /\[(\d+)\].*: COPY \(SELECT /g;
+
+# A read that meets its time limit costs its connection.
+delete @readers{ slurp_file($source->logfile, $log_end) =~ /\[(\d+)\].*ERROR: .*due to statement timeout/g };
 is(scalar keys %readers, 1, 'a verification reads all tables over one connection');
 query($source, 'ALTER SYSTEM RESET log_statement');
 $source->reload;

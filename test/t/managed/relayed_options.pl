@@ -50,8 +50,7 @@ sub stops_relay
 
 	query($source, $migration);
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	relay_becomes($relay, qr/^failed\|.*$pattern/, $name);
-	follow_hint($relay, query($relay, 'SELECT hint FROM kafka.relays'),
+	follow_hint($relay, relay_becomes($relay, qr/^failed\|.*$pattern/, $name),
 		[ !stores_rows() && $step =~ /ALTER TABLE/ ? qr/alter_relay/ : (), $step ]);
 	wait_until { query($relay, 'SELECT state FROM kafka.relays') ne 'failed' } 'the end of the stop';
 	catch_up($relay);

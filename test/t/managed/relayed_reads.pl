@@ -47,6 +47,7 @@ foreach my $table (sort keys %home)
 	query($node, "ALTER TABLE $table ALTER amount TYPE int USING amount + 1");
 	catch_up($relay);
 	my $before = count_reads($table);
+	my $log    = -s $source->logfile;
 
 	append_to_file($script, <<"SQL");
 \\set a random(1, $rows)
@@ -64,7 +65,10 @@ SQL
 	my $reads = count_reads($table) - $before;
 	note "$table: $reads rows read of $rows";
 	cmp_ok($reads, '>=', $rows / 2, "$table: the statistics have the repair's reads");
-	cmp_ok($reads, '<=', 2 * $rows + 10, "$table: the repair has read the table at most twice");
+
+	# A read that meets its time limit is repeated.
+	my $repeated = logged($source, qr/ERROR: .*due to statement timeout/, $log);
+	cmp_ok($reads, '<=', (2 + $repeated) * $rows + 10, "$table: the repair has read the table at most twice");
 	like(verify($relay, 'reads', $table), qr/^equal: \d+ matching$/, "$table: a verification agrees");
 }
 

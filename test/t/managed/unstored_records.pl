@@ -11,6 +11,10 @@ use SchemaRegistry;
 use Test::More;
 use TransactionalKafka;
 
+# A repair would delete the keys of a truncated table while its topics are compared. It would also read the large rows
+# again, and use up the rate of a snapshot.
+use_options(auto_repair => 'off');
+
 my $source   = new_source('source');
 my $relay    = new_relay('relay');
 my $registry = SchemaRegistry->new;
@@ -142,8 +146,6 @@ is(query($relay, q(SELECT pg_relation_size('kept.leaf') > 0, pg_relation_size('l
 
 sub list_keys { return join ' ', map { $_->{key} =~ /(\d+)/ } consume($_[0]); }
 
-# A repair would read the large rows again, and use up the rate of the snapshot below.
-use_options(auto_repair => 'off');
 my $small = join ' ', 1 .. 19, 21, 23 .. 30;
 create_pipeline($relay, 'ur_skip', tables => ['docs'], settle => 0, options => { topic_partitions => 1 });
 foreach my $key (20, 22)

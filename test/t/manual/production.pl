@@ -34,7 +34,7 @@ run_as_owner(read_example('production', 'Choose the number of partitions'));
 settle($node, 'checklist');
 is(pipeline_field($node, 'checklist', 'owner'), 'shop_owner', 'an ordinary role owns the pipeline');
 
-run_as_owner(q(CALL kafka.pause('checklist')));
+run_as_owner(q(SELECT kafka.alter_pipeline('checklist', '{"auto_repair": "off"}'); CALL kafka.pause('checklist')));
 like(query($node, read_example('runbook', 'pg_wal is filling')), qr/^postgres\|checklist\|stopped\|.*\|\d+\|\d+$/m,
 	'the runbook finds the pipeline that retains WAL');
 wait_until { query($node, 'SELECT active FROM pg_replication_slots') eq 'f' } 'the worker to release its slot';

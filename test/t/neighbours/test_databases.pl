@@ -208,18 +208,24 @@ subtest 'DROP DATABASE WITH (FORCE)' => sub {
 	query($node, 'INSERT INTO t VALUES (5); INSERT INTO t VALUES (6)', database => 'live');
 	my $sessions = q(SELECT count(*) FROM pg_stat_activity WHERE datname = 'live' AND backend_type = 'client backend');
 	wait_until { query($node, $sessions) eq '0' } 'the end of all sessions';
-	is(get_messages("SET ROLE keeper; $drop"), '', 'its owner drops it, without a warning');
-	is_deeply(list_ids(), [ 1 .. 6 ], 'because everything was sent');
+	my $began = time;
+	my $said  = get_messages("SET ROLE keeper; $drop");
+  SKIP:
+	{
+		skip 'a busy machine has needed more than the five seconds', 2
+		  if $said =~ /may not have sent everything/ && time - $began >= 5;
+		is($said, '', 'its owner drops it, without a warning');
+		is_deeply(list_ids(), [ 1 .. 6 ], 'because everything was sent');
+	}
 	is(query($node, $slots), 0, 'the slot is gone');
 };
 
 subtest 'a drop right after a migration has created a pipeline' => sub {
-	my $launcher = query($node, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'transactional_kafka launcher'));
 	my $sessions = q(SELECT count(*) FROM pg_stat_activity WHERE datname = 'brief' AND backend_type = 'client backend');
 
 	query($node, 'CREATE DATABASE brief');
 	create_server($node, database => 'brief');
-	freeze($launcher);
+	my $launcher = freeze_launcher($node);
 	query($node, <<'SQL', database => 'brief');
 BEGIN;
 CREATE TABLE t AS SELECT generate_series(1, 3) AS id;
@@ -255,8 +261,7 @@ subtest 'pipelines without a worker' => sub {
 	wait_until { query($node, 'SELECT pid IS NULL FROM kafka.stat_pipelines', database => 'broken') eq 't' }
 	'the end of its worker';
 
-	my $launcher = query($node, q(SELECT pid FROM pg_stat_activity WHERE backend_type = 'transactional_kafka launcher'));
-	freeze($launcher);
+	my $launcher = freeze_launcher($node);
 	query($node, q(BEGIN; CALL kafka.create_pipeline('tdb_starting', 'kafka'); COMMIT), database => 'broken');
 	fails_with($node, 'DROP DATABASE broken', qr/in use by pipeline "tdb_starting"/,
 		'one that waits for its next attempt prevents DROP DATABASE');

@@ -12,7 +12,7 @@ use PostgreSQL::Test::Utils;
 my $node = new_node('main');
 create_server($node, name => 'events');
 query($node, 'CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE u (id int PRIMARY KEY); CREATE PUBLICATION theirs FOR TABLE u');
-create_pipeline($node, 'ddl_own', server => 'events', tables => ['t']);
+create_pipeline($node, 'ddl_own', server => 'events', tables => ['t'], options => { auto_repair => 'off' });
 create_pipeline($node, 'ddl_pub', server => 'events', publication => 'theirs');
 
 sub slots { return query($node, q(SELECT string_agg(slot_name, ' ' ORDER BY slot_name) FROM pg_replication_slots)); }

@@ -81,8 +81,8 @@ wait_until
 }
 'a warning that a failed pipeline retains WAL';
 pass('a sticky state says so too');
-forget();
 table_pipeline($node, 'dropped');
+forget();
 query($node, q{CALL kafka.drop_pipeline('dropped', force => true)});
 is(logged($node, qr/WARNING.*"dropped"/, $log), 0, 'a dropped pipeline retains none and causes no warning');
 forget();
@@ -202,7 +202,7 @@ my ($status, undef, $messages) = $node->psql('postgres', q{CALL kafka.accept_pos
 is($status, 0, 'one call repairs the pipeline') or diag $messages;
 like($messages, qr/NOTICE:  pipeline "cut_off" gets a new replication slot\n.*Transactions that commit after [0-9A-F\/]+ and before the slot is ready are skipped, unless Kafka has them/,
 	'... and names what is lost');
-is(state($node, 'cut_off'), 'running', '... it runs');
+ok(wait_for_state($node, 'cut_off', 'running'), '... it runs');
 $insert->();
 is_sent('cut_off', [ 1, $id ], broker => $address);
 
@@ -219,7 +219,7 @@ is(query($node, q{SELECT wal_status FROM pg_replication_slots JOIN kafka.pipelin
 $broker->resume;
 is_stopped($node, 'cut_off', 'slot_lost', 'its replication slot was invalidated');
 query($node, q{CALL kafka.accept_position('cut_off', pg_current_wal_flush_lsn())});
-is(state($node, 'cut_off'), 'running', 'one call repairs the pipeline');
+ok(wait_for_state($node, 'cut_off', 'running'), 'one call repairs the pipeline');
 my @sent = (1, $id - 1);
 $insert->();
 is_sent('cut_off', [ @sent, $id ], broker => $address);

@@ -21,7 +21,7 @@ sub is_past
 	my ($name, $ids) = @_;
 
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	is(state($node, $name), 'running', "$name: it runs");
+	ok(wait_for_state($node, $name, 'running'), "$name: it runs");
 	is_sent($name, $ids);
 	return;
 }

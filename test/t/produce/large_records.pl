@@ -11,11 +11,19 @@ my $node = new_node('main');
 
 sub produce
 {
-	my ($topic, $size, $before) = @_;
+	my ($topic, $size, $before, $end) = @_;
 	my (undef, undef, $errors) = $node->psql('postgres', "\\set VERBOSITY verbose\nSET ROLE app; BEGIN; " . ($before // '')
-		  . "SELECT kafka.produce('large.$topic', repeat('a', $size)); COMMIT");
+		  . "SELECT kafka.produce('large.$topic', repeat('a', $size)); " . ($end // 'COMMIT'));
 
 	return $errors;
+}
+
+# Kafka has only some seconds to tell a topic's limit, which a busy machine may miss.
+sub refuse
+{
+	my ($topic, $size, $before) = @_;
+
+	return wait_until { produce($topic, $size, $before, 'ROLLBACK') } 'a refusal';
 }
 
 sub list_sizes
@@ -38,21 +46,21 @@ is(produce('new', 2_000_000) . list_sizes('new'), 2_000_000, '... and takes a re
 # The pipeline doesn't know this topic. A batch adds 72 bytes to such a value.
 create_topic('large.made', { 'max.message.bytes' => 1_010_000 });
 query($node, q(CALL kafka.pause('large')));
-like(produce('made', 1_010_000 - 71), refusal('made', 'max.message.bytes is 1010000'), 'a topic has its own limit');
+like(refuse('made', 1_010_000 - 71), refusal('made', 'max.message.bytes is 1010000'), 'a topic has its own limit');
 is(produce('made', 1_010_000 - 72), '', '... to the byte');
-like(produce('made', 1_010_000 - 72, q(SELECT kafka.set_headers('{"a": "b"}');)),
+like(refuse('made', 1_010_000 - 72, q(SELECT kafka.set_headers('{"a": "b"}');)),
 	refusal('made', 'max.message.bytes is 1010000'), "the transaction's headers count");
 query($node, q(CALL kafka.resume('large')));
 is(list_sizes('made'), 1_010_000 - 72, 'the pipeline sends what produce() has taken');
 
-my ($needed) = produce('made', 1_500_000) =~ /HINT: .* a max\.message\.bytes of at least (\d+)/;
+my ($needed) = refuse('made', 1_500_000) =~ /HINT: .* a max\.message\.bytes of at least (\d+)/;
 KafkaRequest::alter_topic(broker(), 'large.made', 'max.message.bytes' => $needed) == 0 or die 'the limit stays';
 wait_until { produce('made', 1_500_000) eq '' } 'the new limit';
 is(list_sizes('made'), 1_010_000 - 72 . ' 1500000', 'the hint works at once, also for the worker');
 
 create_topic('large.small', { 'max.message.bytes' => 20_000 });
 is(produce('small', 1) . list_sizes('small'), 1, 'the worker meets a topic with a low limit');
-like(produce('small', 20_000), refusal('small', 'max.message.bytes is 20000'), '... which counts from then on');
+like(refuse('small', 20_000), refusal('small', 'max.message.bytes is 20000'), '... which counts from then on');
 
 # With a chosen codec only the broker can judge a record. The pipeline's codec replaces that of the server.
 sub send_compressed
@@ -70,7 +78,7 @@ send_compressed('null', 5_000);
 send_compressed('"gzip"', 100_000);
 query($node, q(ALTER SERVER kafka OPTIONS ("compression.codec" 'zstd')));
 send_compressed('"none"', 5_000);
-like(produce('packed', 100_000), refusal('packed', 'max.message.bytes is 20000'),
+like(refuse('packed', 100_000), refusal('packed', 'max.message.bytes is 20000'),
 	"without compression a record must fit as it is, whichever codec the server has");
 send_compressed('"snappy"', 100_000);
 send_compressed('null', 100_000);

@@ -24,7 +24,7 @@ CREATE TABLE narrow (id int PRIMARY KEY, note text);
 INSERT INTO orders VALUES (42, 'new');
 SQL
 create_pipeline($node, 'headed', tables => [qw(orders narrow)],
-	options => { topic_partitions => 1, undeliverable => 'dead_letter' });
+	options => { topic_partitions => 1, undeliverable => 'dead_letter', auto_repair => 'off' });
 create_pipeline($node, 'headed_twin', tables => ['orders'], options => { topic_partitions => 1 });
 
 # Checks the header "actor" of the records that are new in both pipelines.

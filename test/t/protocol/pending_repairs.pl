@@ -83,9 +83,12 @@ flags_wrong_sums('a migration', sub { query($node, "$migrate; $transfer") });
 is(query($node, 'SELECT count(*) FROM kafka.warnings'), 0, 'the flag goes with the warning');
 
 flags_wrong_sums('a repair that has to be repeated', sub {
+	# The pause keeps the repair from beginning before the lock.
+	query($node, q(CALL kafka.pause('owing')));
 	query($node, $migrate);
 	my $locker = lock_warnings();
 
+	query($node, q(CALL kafka.resume('owing')));
 	query($node, "$transfer; CALL kafka.pause('owing')");
 	query($node, q(CALL kafka.resume('owing')));
 	ok(is_flagged(), 'the flag outlasts a restart');

@@ -194,8 +194,16 @@ subtest 'airbyte#15214, DBZ-1766: the slot never passes a transaction that Kafka
 
 		# Read the slot first: meanwhile Kafka may get more, but never less.
 		my $confirmed = slot_field('ack', q(confirmed_flush_lsn - '0/0'));
-		my %held = map { ($_ => 1) } values_of('after.id', consume('ack.public.ack'));
-		my @lost = grep { $end{$_} <= $confirmed && !$held{$_} } keys %end;
+		my @lost;
+
+		# Kafka answers a commit before it has written the markers, which consumers need.
+		eval {
+			wait_until {
+				my %held = map { ($_ => 1) } values_of('after.id', consume('ack.public.ack'));
+				!(@lost = grep { $end{$_} <= $confirmed && !$held{$_} } keys %end);
+			}
+			'the markers of what the slot has passed';
+		} or @lost or die $@;
 
 		is_deeply(\@lost, [], "round $round: passed, and not in Kafka") if @lost;
 		$passed++ unless @lost;

@@ -5,6 +5,7 @@
 use strict;
 use warnings;
 
+use Clones qw($REAL_PROBES);
 use Scenario qw(hold_at);
 use Test::More;
 use KafkaRequest;
@@ -50,7 +51,7 @@ subtest 'a physical standby promoted, the old primary still alive as a zombie' =
 	table_pipeline($primary, 'promoted', options => { auto_repair => 'off' });
 	$primary->backup('online');
 	$standby->init_from_backup($primary, 'online', has_streaming => 1);
-	$standby->append_conf('postgresql.conf', 'hot_standby = off');    # so it has no slot at the promotion
+	$standby->append_conf('postgresql.conf', "hot_standby = off\n$REAL_PROBES");    # so it has no slot at the promotion
 	$standby->start;
 
 	# 2 .. 4 are prepared on both servers, and not committed in Kafka

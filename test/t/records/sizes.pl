@@ -230,7 +230,8 @@ query($node, q(CALL kafka.drop_pipeline('exact', force => true)));
 #
 query($node, 'CREATE TABLE whole (id int PRIMARY KEY, body text); ALTER TABLE whole REPLICA IDENTITY FULL');
 query($node, q(INSERT INTO whole VALUES (1, repeat('w', 70000))));
-create_pipeline($node, 'whole', server => 'small', tables => ['whole'], options => { undeliverable => 'dead_letter', topic_partitions => 1, transaction_metadata => \1 });
+create_pipeline($node, 'whole', server => 'small', tables => ['whole'], options => { undeliverable => 'dead_letter', topic_partitions => 1, transaction_metadata => \1,
+	auto_repair => 'off' });
 query($node, q(UPDATE whole SET body = 'short'; UPDATE whole SET body = repeat('w', 70000); DELETE FROM whole));
 all_sent($node, 'whole');
 is_deeply([ map { brief($_) } new_records('whole.public.whole', 1) ], ['{"id":1} -'], 'a DELETE whose old row is too large: the tombstone is sent');

@@ -86,9 +86,9 @@ sub as_backlog
 # A background process may have a snapshot for a moment, which would keep VACUUM from removing a value.
 sub vacuum
 {
-	my ($arguments) = @_;
-	my $xid = query($node, 'SELECT pg_current_xact_id()::xid');
+	my ($arguments, $xid) = @_;
 
+	$xid //= query($node, 'SELECT pg_current_xact_id()::xid');
 	wait_until {
 		!query($node, "SELECT count(*) FROM pg_stat_activity WHERE greatest(age(backend_xmin), age(backend_xid)) >= age('$xid'::xid)")
 	} 'the end of older snapshots';
@@ -237,10 +237,10 @@ as_backlog(
 		my $oid = query($node, "SELECT max(chunk_id) FROM $toast");
 		my ($deleter, $heir) = map { $node->background_psql('postgres', on_error_stop => 1) } 1, 2;
 
-		$_->query_safe('BEGIN; SELECT pg_current_xact_id()') foreach $deleter, $heir;
+		my ($xid) = map { $_->query_safe('BEGIN; SELECT pg_current_xact_id()::xid') } $deleter, $heir;
 		query($node, 'UPDATE t SET n = 6 WHERE id = 1');
 		$deleter->query_safe(q(UPDATE t SET body = 'short' WHERE id = 1; COMMIT));
-		query($node, 'VACUUM (INDEX_CLEANUP ON, TRUNCATE OFF) t');
+		vacuum('(INDEX_CLEANUP ON, TRUNCATE OFF) t', $xid);
 		$heir->query_safe("SELECT set_next_oid($oid); INSERT INTO t (id, more) VALUES (6, repeat('s', 5000)); "
 			  . "SELECT set_next_oid(1000000); COMMIT");
 		$_->quit foreach $deleter, $heir;

@@ -172,7 +172,7 @@ while ($statements < $wanted && !@internal)
 
 	utf8::encode($sql);
 	$node->psql('postgres',
-		"\\set VERBOSITY verbose\nSET client_min_messages = error;\nSET statement_timeout = '300ms';\nSET lock_timeout = '300ms';\nSET ROLE $role;\n$sql",
+		"\\set VERBOSITY verbose\nSET client_min_messages = error;\nSET ROLE $role;\nSET lock_timeout = '300ms';\nSET statement_timeout = '300ms';\n$sql",
 		stdout => \$output, stderr => \$errors, on_error_stop => 0, timeout => $PostgreSQL::Test::Utils::timeout_default);
 	$statements += my @done = $output =~ /^done (\w+)$/mg;
 	$succeeded += grep { $_ eq 'false' } @done;

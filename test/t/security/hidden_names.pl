@@ -198,7 +198,7 @@ SQL
 query($node, "CREATE TABLE parent $columns; CREATE TABLE child (PRIMARY KEY (id)) INHERITS (parent);
 	INSERT INTO child VALUES (1, 'a')", database => 'own');
 create_pipeline($node, 'topics_child', database => 'own', tables => [qw(parent child)],
-	options => { tables => { parent => { mask => { email => 'omit' } } } });
+	options => { auto_repair => 'off', tables => { parent => { mask => { email => 'omit' } } } });
 consume_until('topics_child.public.child', 1);
 query($node, q(SELECT kafka.set_table('topics_child', 'parent', '{"mask": null}')), database => 'own');
 is(query($node, q(SELECT kind FROM kafka.warnings WHERE "table"::text ~ 'child'), database => 'own'),

@@ -79,8 +79,11 @@ foreach my $failure (@failures)
 	$node->start;
 	$tables->roll_back;
 	$tables->start_load(rate => by_tier(200, 600));
-	last if $failure eq 'random' && is_copied('sn_crash');
-	await_stand($log);
+
+	# A random crash may come after the last chunk, and then the next start only stores the end of the copy.
+	my $has_ended = sub { $failure eq 'random' && is_copied('sn_crash') };
+	wait_until { logged($node, qr/fail-point "snapshot-chunk" waits/, $log) || $has_ended->() } 'the next chunk';
+	last if $has_ended->();
 }
 set_failpoint($node, '');
 settle($node, 'sn_crash');

@@ -233,8 +233,9 @@ $broker->suspend;
 set_failpoint($node, '');
 wait_until { query($node, q(SELECT count(*) FROM pg_locks WHERE relation = 'wide'::regclass AND pid <> pg_backend_pid())) } 'the copy to lock the table';
 query($node, q(SET lock_timeout = '180s'; ALTER TABLE wide ADD added int));
-wait_until { state($node, 'locks_wide') eq 'retrying' } 'the next start to wait for Kafka';
-like(pipeline_field($node, 'locks_wide', 'reason'), qr/^pipeline "locks_wide": Kafka failed while/, 'an outage of Kafka during a copy doesn\'t keep the table locked');
+my $failure = qr/^retrying\|pipeline "locks_wide": Kafka failed while/;
+ok((wait_until { pipeline_field($node, 'locks_wide', 'state, reason') =~ $failure } 'the failure'),
+	'an outage of Kafka during a copy doesn\'t keep the table locked');
 $broker->resume;
 
 # The short tier has this with fewer bytes, in snapshot_states.pl.

@@ -38,7 +38,8 @@ INSERT INTO ordered VALUES (1);
 CREATE PUBLICATION everything FOR ALL TABLES WITH (publish_via_partition_root);
 SQL
 create_tables('postgres', qw(orders "Orders_B" orders_x_tmp preorders users users_too staging.orders));
-my $options = '{"include": "public\\\\.order.*, PUBLIC.users, live\\\\..*", "exclude": [".*_tmp"]}';
+my $options = '{"include": "public\\\\.order.*, PUBLIC.users, live\\\\..*", "exclude": [".*_tmp"],
+	"auto_repair": "off"}';
 
 is( query($node, "SELECT string_agg(item, ', ' ORDER BY item COLLATE \"C\") FROM "
 		  . "kafka.check('kafka', 'filtered', publication => 'everything', options => '$options') WHERE item ~ '^table '"),

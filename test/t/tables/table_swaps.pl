@@ -153,13 +153,15 @@ has_no_secret('lost', becomes('swap_own.public.lost', 'id=1 id=2', '... so unkno
 SKIP:
 {
 	skip 'column lists need PostgreSQL 15', 2 if $node->pg_version < 15;
+	query($node, q(SELECT kafka.add_table('swap_own', 'narrow',
+		'{"columns": {"except": ["email"]}, "where": "id <> 2"}')));
+	settle($node, 'swap_own');
 	query($node, <<"SQL");
-SELECT kafka.add_table('swap_own', 'narrow', '{"columns": {"except": ["email"]}, "where": "id <> 2"}');
 DROP TABLE narrow;
 CREATE TABLE narrow (email text, id int PRIMARY KEY);
 INSERT INTO narrow VALUES ('secret', 1), ('secret', 2), ('secret', 3);
 SQL
-	has_no_secret('narrow', becomes('swap_own.public.narrow', 'id=1 id=3', 'columns and where are inherited'));
+	has_no_secret('narrow', becomes('swap_own.public.narrow', 'id=1 id=3', 'columns and where are inherited', 'id=1'));
 }
 query($node, q(CALL kafka.drop_pipeline('swap_own', force => true)));
 

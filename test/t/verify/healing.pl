@@ -126,8 +126,8 @@ INSERT INTO sparse SELECT i, repeat('x', 500) FROM generate_series(1, 5120) i;
 SELECT kafka.add_table('heal', 'sparse', '{"columns": {"except": ["pad"]}}');
 SQL
 	settle($node, 'heal');
-	like(migrate('ALTER TABLE sparse ADD a int DEFAULT 1'), qr/about 40 MB/, 'a table of 40 MB gets a column');
 	my $begun = time;
+	like(migrate('ALTER TABLE sparse ADD a int DEFAULT 1'), qr/about 40 MB/, 'a table of 40 MB gets a column');
 	warnings_become($node, '', 'it is repaired');
 	cmp_ok(time - $begun, '>', 3.5, 'reading it to compare and again to send has taken 2 seconds each');
 	is_mirrored($node, 'heal.public.sparse', 'SELECT id, a FROM sparse', 'the topic has the column');

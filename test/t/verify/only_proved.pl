@@ -47,7 +47,8 @@ create_topic("proved_aged.public.$_", { 'cleanup.policy' => 'delete' }) foreach 
 create_tables(@aged);
 create_pipeline($node, 'proved_aged', tables => \@aged);
 expire("proved_aged.public.$_") foreach @aged;
-query($node, $_) foreach 'UPDATE reloaded SET id = id WHERE id = 5; TRUNCATE reloaded; INSERT INTO reloaded VALUES (1)',
+query($node, $_) foreach 'UPDATE reloaded SET id = id WHERE id = 5;
+	BEGIN; TRUNCATE reloaded; INSERT INTO reloaded VALUES (1); COMMIT',
   q(ALTER TABLE widened ADD state text DEFAULT 'open'), q(SELECT kafka.remove_table('proved_aged', 'returned')),
   'DELETE FROM returned WHERE id = 1';
 settle($node, 'proved_aged');

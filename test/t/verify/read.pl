@@ -132,7 +132,8 @@ my $session = $node->background_psql('postgres', on_error_stop => 0);
 my $pid = $session->query_safe('SELECT pg_backend_pid()');
 is($session->query_safe($call), 10, 'a session reads');
 my $count_resources = sub { join ' ', map { scalar(() = glob "/proc/$pid/$_/*") } qw(task fd) };
-my $idle = $count_resources->();
+my $idle;
+eval { wait_until { ($idle = $count_resources->()) =~ /^1 / } 'the threads of the call to end' };
 like($idle, qr/^1 /, 'no thread outlives a call');
 
 $kafka->suspend;
