@@ -56,6 +56,10 @@ SELECT choose('{}', '{"columns": [{"number": 3}]}', '{late}');
 SELECT choose('{}', '{"columns": [{"number": 1}, {"number": 3}], "guessed": true}', '{late}');
 SELECT choose('{}', '{"guessed": true}', '{late}');
 
+-- A late column with a default, in a table and in a partition
+SELECT choose('{}', '{"columns": [{"number": 1}, {"number": 3, "missing": "5"}]}', '{late}');
+SELECT choose('{}', '{"columns": [{"number": 1}, {"number": 3, "missing": "5"}], "parents": [1]}', '{late}');
+
 -- Two doubts in a row, of which the second knows of missed changes. A settled doubt leaves its kind behind.
 CREATE TABLE t ();
 INSERT INTO kafka.relay_table ("table", filled) VALUES ('t', true);

@@ -6,8 +6,8 @@
 -- "rivals" are the other columns that fit that place.  Two rules make a wrong guess harmless:
 --
 -- 1. If a rival is hidden, the column is "uncertain".  The tap withholds its values, and a repair follows.
--- 2. If the guessed column is hidden, a rival may have had its name.  So the rival is "owed" the mask, and gets it with
---    the next description from the source.
+-- 2. If the guessed column is hidden, a rival may have had its name.  So the rival is "owed" the mask, and gets it as
+--    soon as the copy has that column.
 --
 -- A guess is never evidence.  So a description that the relay has inferred keeps the "reading": what the source's own
 -- last description has said.
@@ -47,8 +47,8 @@ COMMENT ON FUNCTION kafka.relay_inherit_lost(jsonb, jsonb[], text[]) IS
 
 -- Lists the rivals at each place of a message, whose columns numbers.sql has given these "numbers".
 --
--- Two things are taken on trust, unless another column has the name by now.  A message that looks like the source's
--- last description has the same columns, if an event trigger would have reported a change.  And a column of the key is
+-- Two things are taken on trust, unless a rival has the name by now.  A message that looks like the source's last
+-- description has the same columns, if an event trigger would have reported a change.  And a column of the key is
 -- no column from outside the key, because a record needs its key.
 CREATE FUNCTION kafka.relay_list_rivals(relation jsonb, numbers integer[], earlier jsonb, later jsonb,
 	has_triggers boolean, OUT name text, OUT number integer, OUT rival integer, OUT rival_name text)
@@ -72,7 +72,8 @@ RETURNS SETOF record LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_c
 		FROM message CROSS JOIN unnest(names, numbers) WITH ORDINALITY p (name, number, place)
 			LEFT JOIN candidates c USING (number)
 			CROSS JOIN LATERAL (SELECT EXISTS (
-				SELECT FROM candidates o WHERE o.new_name = p.name AND o.number <> p.number)) t (is_name_taken))
+				SELECT FROM candidates o WHERE o.new_name = p.name AND o.number <> p.number
+					AND p.place BETWEEN o.first_place AND o.last_place)) t (is_name_taken))
 	SELECT p.name, p.number, c.number, c.new_name
 	FROM message, places p JOIN candidates c ON p.place BETWEEN c.first_place AND c.last_place AND c.number <> p.number
 	WHERE is_reported IS NOT TRUE AND (is_key IS NOT TRUE OR (c.old_name = ANY (old_key) AND NOT has_old_key))
@@ -103,33 +104,73 @@ $$;
 COMMENT ON FUNCTION kafka.relay_list_uncertain(jsonb, integer[], jsonb, jsonb, text[], boolean) IS
 'internal: the columns of a Relation message that may be hidden ones';
 
--- Adds to the field "owed_masks" of a table's description.  "rivals" has the rows of kafka.relay_list_rivals().  Call
--- this when the copy has followed the message, so that rules for columns have seen its names.  "line" has the OIDs of
--- the table and its ancestors, any of which may have the mask.
-CREATE FUNCTION kafka.relay_owe_masks(id oid, line oid[], rivals jsonb) RETURNS void
+-- Notes which columns are owed the masks of others.  "line" has the OIDs of a table and its ancestors, any of which may
+-- have a mask.  Each of the "debts" has the present "name" of a column, and the "number" of the column that is owed its
+-- masks in the table "id".  A guess can drop a column from the copy, so the note is a field of the description.
+CREATE FUNCTION kafka.relay_owe_masks(line oid[], debts jsonb) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	WITH needed (mask) AS (
-		SELECT jsonb_build_object('number', r.rival, 'pipeline', m.pipeline, 'of', t.source_oid::bigint,
-			'mask', coalesce(m.mask, '"omit"'))
+	WITH needed (id, masks) AS (
+		SELECT d.id, jsonb_agg(jsonb_build_object('number', d.number, 'pipeline', m.pipeline,
+			'of', t.source_oid::bigint, 'mask', coalesce(m.mask, '"omit"')))
 		FROM kafka.published_masks() m JOIN kafka.relay_table t USING ("table")
-			JOIN jsonb_to_recordset(rivals) r (name name, rival integer) ON r.name = m."column"
-		WHERE t.source_oid = ANY (line) AND m.sent_as <> 'clear' AND m.decided_by NOT IN ('outbox', 'missing_type'))
+			JOIN jsonb_to_recordset(debts) d (id oid, number integer, name name) ON d.name = m."column"
+		WHERE t.source_oid = ANY (line) AND m.sent_as <> 'clear' AND m.decided_by NOT IN ('outbox', 'missing_type')
+		GROUP BY d.id)
 	UPDATE kafka.relay_table
 	SET description = description || jsonb_build_object('owed_masks',
-		ARRAY(TABLE needed UNION SELECT jsonb_array_elements(description -> 'owed_masks')))
-	WHERE source_oid = id AND EXISTS (TABLE needed)
+		ARRAY(SELECT DISTINCT jsonb_array_elements(masks || coalesce(description -> 'owed_masks', '[]'))))
+	FROM needed WHERE source_oid = id
 $$;
-COMMENT ON FUNCTION kafka.relay_owe_masks(oid, oid[], jsonb) IS 'internal: notes the masks that rivals must get';
+COMMENT ON FUNCTION kafka.relay_owe_masks(oid[], jsonb) IS 'internal: notes the masks that columns must get';
 
--- Returns the owed masks for kafka.relay_hide_renamed(), if "received" is from the source.  An inferred description
--- passes them on instead.
-CREATE FUNCTION kafka.relay_list_owed_masks(earlier jsonb, received jsonb) RETURNS jsonb
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT jsonb_agg(jsonb_build_object('pipeline', m.pipeline, 'table', t."table"::oid, 'column', c.name,
-		'mask', m.mask))
-	FROM jsonb_to_recordset(earlier -> 'owed_masks') m (number integer, pipeline name, of oid, mask jsonb)
-		JOIN jsonb_to_recordset(received -> 'columns') c (number integer, name text) USING (number)
-		JOIN kafka.relay_table t ON t.source_oid = m.of
-	WHERE NOT received ? 'owed_masks'
-$$;
-COMMENT ON FUNCTION kafka.relay_list_owed_masks(jsonb, jsonb) IS 'internal: the masks that rivals get now';
+-- Owes the "rivals" from a message of the table "leaf" their masks, also in its ancestors, whose own numbers are in
+-- the descriptions "later".  Call this when the copy has followed the message, so that rules have seen its names.
+CREATE FUNCTION kafka.relay_mask_rivals(line oid[], leaf oid, later jsonb[], rivals jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	hidden text[] := ARRAY(
+		SELECT unnest(kafka.relay_list_hidden("table")) FROM kafka.relay_table WHERE source_oid = ANY (line));
+	debts jsonb;
+BEGIN
+	SELECT jsonb_agg(jsonb_build_object('id', o.id, 'number', o.number, 'name', r.name)) INTO debts
+	FROM jsonb_to_recordset(rivals) r (name text, rival integer, rival_name text), LATERAL (
+		SELECT leaf, r.rival
+		UNION
+		SELECT (d ->> 'oid')::oid, c.number
+		FROM unnest(later) d, jsonb_to_recordset(d -> 'columns') c (number integer, name text)
+		WHERE c.name = r.rival_name) o (id, number)
+	WHERE r.name = ANY (hidden);
+	IF debts IS NOT NULL THEN
+		PERFORM kafka.relay_owe_masks(line, debts);
+		PERFORM kafka.relay_give_owed_masks(description -> 'owed_masks', description) FROM kafka.relay_table
+		WHERE source_oid = ANY (line) AND description ? 'owed_masks';
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_mask_rivals(oid[], oid, jsonb[], jsonb) IS 'internal: masks the rivals of columns';
+
+-- Gives the columns of "received" the masks that they are owed.  Call this when the copy has these columns.  The masks
+-- are kept ones, with the warning "kept_hidden".
+CREATE FUNCTION kafka.relay_give_owed_masks(owed jsonb, received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET client_min_messages = warning AS $$
+DECLARE
+	t record;
+BEGIN
+	FOR t IN
+		SELECT p.pipeline_id, p.name, r."table", bool_or(m.mask IS NOT NULL) AS has_weaker,
+			jsonb_object_agg(c.name, o.mask ORDER BY kafka.rank_mask(o.mask) DESC) AS masks
+		FROM jsonb_to_recordset(owed) o (number integer, pipeline name, of oid, mask jsonb)
+			JOIN jsonb_to_recordset(received -> 'columns') c (number integer, name name) USING (number)
+			JOIN kafka.relay_table r ON r.source_oid = o.of JOIN kafka.pipeline p ON p.name = o.pipeline
+			JOIN kafka.published_masks() m ON (m.pipeline, m."table", m."column") = (p.name, r."table", c.name)
+		WHERE m.sent_as <> 'omit' AND kafka.rank_mask(o.mask) < kafka.rank_mask(m.mask)
+		GROUP BY 1, 2, 3
+	LOOP
+		PERFORM kafka.relay_keep_masks(t.pipeline_id, t."table", t.masks);
+		BEGIN
+			PERFORM kafka.set_table(t.name, t."table", jsonb_build_object('mask', t.masks)) WHERE t.has_weaker;
+		EXCEPTION WHEN object_not_in_prerequisite_state THEN
+			NULL;				-- a hashed key stays hashed, because an error would stop the stream for good
+		END;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_give_owed_masks(jsonb, jsonb) IS 'internal: masks the columns that may be hidden ones';

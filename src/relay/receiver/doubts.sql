@@ -41,10 +41,12 @@ COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean, kafka.
 -- May the tap have put a value into the wrong column, by this late description or before it?  The tap follows each
 -- Relation message, and relations.sql marks the result as "guessed" unless the catalog confirms it.  But after
 -- DROP note and ADD note a message looks as before.  So a description also counts if it both lacks a column and has a
--- new one.
+-- new one.  And the copy of a partition or child gets a new column from its parent, whose "missing" may differ.
 CREATE FUNCTION kafka.relay_may_have_misread(earlier jsonb, received jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT (received ? 'guessed' AND received -> 'columns' <> earlier -> 'columns') OR NOT (old @> new OR new @> old)
+		OR (received ? 'parents'
+			AND NOT old @> jsonb_path_query_array(received, '$.columns ? (exists (@.missing)).number'))
 	FROM jsonb_path_query_array(earlier, '$.columns.number') old,
 		jsonb_path_query_array(received, '$.columns.number') new
 $$;
@@ -110,14 +112,6 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_keeps_values(jsonb, jsonb) IS 'internal: whether a new file has the old values';
 
--- Returns a description without its "missing" values, which VACUUM FULL clears.
-CREATE FUNCTION kafka.relay_forget_missing(description jsonb) RETURNS jsonb
-LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT description || jsonb_build_object('columns', ARRAY(
-		SELECT c - 'missing' FROM jsonb_array_elements(description -> 'columns') c))
-$$;
-COMMENT ON FUNCTION kafka.relay_forget_missing(jsonb) IS 'internal: a description as VACUUM FULL leaves it';
-
 -- Decides the doubt of a supplied table, which becomes a warning without a comparison.  So a new file counts as a
 -- rewrite only if the reporting transaction may have made it, and no TRUNCATE explains it.  Any other new file has the
 -- topics compared, unless the catalog rules out both new values and a TRUNCATE that the stream lacks.  The new file of
@@ -135,10 +129,8 @@ DECLARE
 		OR received @> '{"stamps": {"old_file": true}}');
 BEGIN
 	SELECT * INTO why, difference, kind
-	FROM kafka.relay_choose_doubt(
-		kafka.relay_forget_missing(CASE WHEN is_rewritten THEN earlier ELSE earlier - 'file' END),
-		kafka.relay_forget_missing(received), is_late, is_new, known.filled, known.doubt IS NOT NULL, has_obstacle,
-		are_both_empty);
+	FROM kafka.relay_choose_doubt(CASE WHEN is_rewritten THEN earlier ELSE earlier - 'file' END, received, is_late,
+		is_new, known.filled, known.doubt IS NOT NULL, has_obstacle, are_both_empty);
 	IF why IS NULL AND has_new_file AND (keeps_values AND has_all_truncates) IS NOT TRUE
 		AND NOT (is_late AND earlier ? 'truncated' AND NOT earlier ? 'stamps')
 	THEN

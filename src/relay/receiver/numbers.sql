@@ -70,11 +70,14 @@ DECLARE
 	same jsonb := CASE names WHEN kafka.relay_list_columns(earlier) THEN earlier
 		WHEN kafka.relay_list_columns(later) THEN later END;
 	numbers integer[] := ARRAY(SELECT (c -> 'number')::integer FROM jsonb_array_elements(same -> 'columns') c);
+	candidates jsonb := (SELECT jsonb_agg(c) FROM kafka.relay_list_candidates(earlier, later, names) c
+		WHERE same IS NULL);
 BEGIN
 	FOR place IN cardinality(numbers) + 1 .. cardinality(names) LOOP
 		numbers[place] := coalesce((
 				WITH rest AS (
-					SELECT * FROM kafka.relay_list_candidates(earlier, later, names)
+					SELECT * FROM jsonb_to_recordset(candidates)
+						c (number integer, old_name text, new_name text, first_place integer, last_place integer)
 					WHERE number > coalesce(numbers[place - 1], 0))
 				SELECT number FROM rest
 				WHERE place BETWEEN first_place AND last_place

@@ -220,6 +220,32 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_list_line(jsonb, jsonb) IS 'internal: the descriptions of a table and its ancestors';
 
+-- Alters the copies of a table and its ancestors, whose OIDs are "line", by their inferred descriptions.  A guess may
+-- drop the wrong column.  So a hidden one gets its masks again if it returns, and all partitions are compared.
+CREATE FUNCTION kafka.relay_follow_inferred(line oid[], tables jsonb[], types jsonb[], hidden text[], is_guess boolean)
+RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	debts jsonb;
+	altered regclass[];
+BEGIN
+	IF is_guess THEN
+		tables := ARRAY(SELECT d || '{"guessed": true}' FROM unnest(tables) d);
+		SELECT jsonb_agg(jsonb_build_object('id', source_oid, 'number', c -> 'number', 'name', c -> 'name'))
+				FILTER (WHERE c ->> 'name' = ANY (hidden)),
+			array_agg(DISTINCT "table") FILTER (WHERE d -> 'oid' <> tables[cardinality(tables)] -> 'oid')
+		INTO debts, altered
+		FROM unnest(tables) d JOIN kafka.relay_table ON source_oid = (d ->> 'oid')::oid,
+			jsonb_array_elements(description -> 'columns') c
+		WHERE kafka.relay_find_column(d, 'number', c -> 'number') IS NULL;
+		PERFORM kafka.relay_owe_masks(line, debts) WHERE debts IS NOT NULL;
+	END IF;
+	PERFORM kafka.relay_follow(jsonb_build_object('late', true, 'descriptions', types || tables));
+	PERFORM kafka.relay_doubt(kafka.relay_list_misfits(copy, NULL, NULL), 'no event trigger has reported a migration')
+	FROM unnest(altered) copy;
+END $$;
+COMMENT ON FUNCTION kafka.relay_follow_inferred(oid[], jsonb[], jsonb[], text[], boolean) IS
+'internal: alters copies by inferred descriptions';
+
 -- Returns whether a copy has changed.  A table without a copy is a new partition of a published table, or has left the
 -- patterns while a transaction was writing to it, or somebody has dropped its copy, or the relay has missed its
 -- description.  ../trouble.c knows the error by its code, and completes the hint.
@@ -232,7 +258,7 @@ DECLARE
 	hidden text[];
 	gone jsonb[];
 	was_dropped boolean;
-	descriptions jsonb[];
+	ids oid[];
 	is_changed boolean;
 	rivals jsonb;
 BEGIN
@@ -270,34 +296,29 @@ BEGIN
 	END IF;
 	leaf.earlier := kafka.relay_inherit_lost(leaf.earlier, line.earlier, hidden);
 	inferred := kafka.relay_infer_table(relation, catalog, leaf.earlier, leaf.later, hidden);
+	is_changed := inferred <> leaf.earlier OR leaf.copy IS NULL;
+	ids := ARRAY(SELECT (d ->> 'oid')::oid FROM unnest(line.earlier) d);
 
-	-- A dropped table owes no mask: a column moves only to the left, where all places have the guessed one as a rival.
+	-- A dropped table needs no rivals: a column moves only to the left, where the guessed one is a rival at each place.
 	SELECT jsonb_agg(r) INTO rivals
 	FROM kafka.relay_list_rivals(relation,
 		ARRAY(SELECT (c -> 'number')::integer FROM jsonb_array_elements(inferred -> 'columns') c), leaf.earlier,
 		leaf.later, catalog -> 'has_triggers' = 'true') r
 	WHERE leaf.later IS NOT NULL;
-	is_changed := inferred <> leaf.earlier OR leaf.copy IS NULL;
 	IF is_changed THEN
-		descriptions := ARRAY(
-			SELECT d - '{digest, empty, partitions}'::text[]
-				|| jsonb_build_object('reading', kafka.relay_recall_reading(l.earlier, hidden))
-			FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later),
-				kafka.relay_infer_ancestor(l.earlier, l.later, inferred, leaf.earlier, leaf.later) d
-			WHERE d -> 'oid' <> relation -> 'oid' AND (d <> l.earlier OR l.copy IS NULL))
+		PERFORM kafka.relay_follow_inferred(ids, ARRAY(
+				SELECT d - '{digest, empty, partitions}'::text[]
+					|| jsonb_build_object('reading', kafka.relay_recall_reading(l.earlier, hidden))
+				FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later),
+					kafka.relay_infer_ancestor(l.earlier, l.later, inferred, leaf.earlier, leaf.later) d
+				WHERE d -> 'oid' <> relation -> 'oid' AND (d <> l.earlier OR l.copy IS NULL))
 			|| (inferred - '{digest, empty}'::text[]
-				|| jsonb_build_object('reading', kafka.relay_recall_reading(leaf.earlier, hidden)));
-		IF rivals IS NOT NULL OR EXISTS (SELECT FROM unnest(line.earlier) d WHERE d @? '$.columns.uncertain')
-			OR NOT kafka.relay_is_explained(inferred, leaf.earlier, leaf.later)
-		THEN
-			descriptions := ARRAY(SELECT d || '{"guessed": true}' FROM unnest(descriptions) d);
-		END IF;
-		PERFORM kafka.relay_follow(jsonb_build_object('late', true, 'descriptions',
-			ARRAY(SELECT t FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'type') || descriptions));
+				|| jsonb_build_object('reading', kafka.relay_recall_reading(leaf.earlier, hidden))),
+			ARRAY(SELECT t FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'type'), hidden,
+			is_guess => rivals IS NOT NULL OR NOT kafka.relay_is_explained(inferred, leaf.earlier, leaf.later)
+				OR EXISTS (SELECT FROM unnest(line.earlier) d WHERE d @? '$.columns.uncertain'));
 	END IF;
-	PERFORM kafka.relay_owe_masks((relation ->> 'oid')::oid,
-		ARRAY(SELECT (e ->> 'oid')::oid FROM unnest(line.earlier) e), rivals)
-	WHERE rivals IS NOT NULL;
+	PERFORM kafka.relay_mask_rivals(ids, (relation ->> 'oid')::oid, line.later, rivals) WHERE rivals IS NOT NULL;
 	RETURN is_changed;
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_relation(jsonb, jsonb) IS 'internal: alters a copy by a Relation message';

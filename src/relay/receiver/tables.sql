@@ -282,7 +282,8 @@ BEGIN
 	is_new := NOT FOUND;
 	received := kafka.relay_drop_repeats(received);
 	notes := kafka.relay_date_table(known."table", known.description, received)
-		|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing, 'twin', known.description -> 'twin'));
+		|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing, 'twin', known.description -> 'twin',
+			'owed_masks', CASE WHEN received ? 'reading' THEN known.description -> 'owed_masks' END));
 	plan := kafka.relay_plan_copy(known."table", known.description, received, missing);
 
 	-- A type may be created at any moment.  If the steps above have found it, this one finds it too.
@@ -291,11 +292,11 @@ BEGIN
 	-- After an upgrade there is no earlier description, so a renamed column is dropped and added (upgrade.sql).
 	IF NOT is_new AND known.description IS NULL THEN
 		masks := kafka.relay_list_renamed_masks(known."table", kafka.relay_add_inherited(plan.shape));
-	ELSIF known.description ? 'owed_masks' THEN
-		masks := kafka.relay_list_owed_masks(known.description, received);
 	END IF;
 	known := kafka.relay_shape_copy(known, kafka.relay_add_inherited(plan.shape), plan.obstacle IS NOT NULL);
 	PERFORM kafka.relay_hide_renamed(masks) WHERE masks IS NOT NULL;
+	PERFORM kafka.relay_give_owed_masks(known.description -> 'owed_masks', received)
+	WHERE known.description ? 'owed_masks';
 	PERFORM kafka.relay_give_equalities(received);
 	PERFORM kafka.relay_subscribe(known."table", plan.applies) WHERE plan.applies IS NOT NULL;
 	PERFORM kafka.relay_warn_unpublished(known."table")

@@ -126,6 +126,9 @@ CREATE TABLE views (view jsonb, history text);
 CREATE FUNCTION find_numbers(description jsonb, names text[]) RETURNS int[] LANGUAGE sql RETURN ARRAY(
 	SELECT number FROM jsonb_to_recordset(description -> 'columns') c (number int, name text) WHERE name = ANY (names));
 
+CREATE FUNCTION keep_common(a int[], b int[]) RETURNS int[] LANGUAGE sql
+RETURN ARRAY(SELECT unnest(a) INTERSECT SELECT unnest(b));
+
 CREATE FUNCTION replay(view jsonb, OUT leaks int, OUT withheld int, OUT withheld_keys int, OUT wrongly_masked int)
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -147,9 +150,10 @@ BEGIN
 			view #> '{earlier, columns, 0, type}', ARRAY[jsonb_array_length(message -> 'columns')])),
 			earlier, later, hidden);
 		numbers := find_numbers(inferred, kafka.relay_list_columns(inferred));
-		masked := ARRAY(SELECT unnest(masked) INTERSECT SELECT unnest(numbers)) || find_numbers(inferred, '{email}');
+		masked := keep_common(masked || owed, numbers) || find_numbers(inferred, '{email}');
 		owed := owed || ARRAY(SELECT rival FROM kafka.relay_list_rivals(message, numbers, earlier, later, false)
 			WHERE number = ANY (masked) AND later IS NOT NULL);
+		masked := masked || keep_common(owed, numbers);
 		FOR c, truth IN SELECT * FROM ROWS FROM (jsonb_array_elements(inferred -> 'columns'),
 			jsonb_array_elements_text(message -> 'numbers')) p
 		LOOP

@@ -63,6 +63,16 @@ my %cases = (
 		[ q(ALTER TABLE T DROP email, ADD contact text, ADD city text; ALTER TABLE T RENAME contact TO email;
 				INSERT INTO T VALUES (1, 'n', 'secret', 'c')), 'ALTER TABLE T RENAME email TO contact' ],
 		'c {city:c,id:1,note:n}' ],
+	owed_tree => [ "$users $tree; CREATE TABLE T_2 PARTITION OF T FOR VALUES IN (2)", $hide,
+		[ 'ALTER TABLE T RENAME note TO memo',
+			q(ALTER TABLE T DROP email, ADD reach text; ALTER TABLE T RENAME reach TO email;
+				INSERT INTO T VALUES (2, 'n', 'secret')),
+			q(ALTER TABLE T RENAME email TO reach; INSERT INTO T VALUES (1, 'n', 'secret')) ],
+		'c {id:2,memo:n} c {id:1,memo:n}' ],
+	# The message of a dropped partition suggests that the whole table has lost email, and has renamed note.
+	partition_gone => [ "$users $tree; CREATE TABLE T_2 PARTITION OF T FOR VALUES IN (2, 3)", $hide,
+		[ q(ALTER TABLE T DROP note; ALTER TABLE T RENAME email TO address; INSERT INTO T VALUES (1, 'secret')),
+			q(DROP TABLE T_1; INSERT INTO T VALUES (2, 'secret')) ], qr/^c \{(?:address:UNKNOWN,)?id:1\} c \{id:2\}/ ],
 	# No command has touched the column with the default, which therefore can't have had another name.
 	untouched => [ q((id int PRIMARY KEY, email text, state text DEFAULT 'new')), $hide,
 		[ q(INSERT INTO T VALUES (1, 'secret', 's')),
@@ -120,6 +130,11 @@ sub list_rows
 
 query($source, 'CREATE DOMAIN cents AS numeric(10, 2); CREATE TABLE former (id int PRIMARY KEY);
 	CREATE TABLE reported (id int PRIMARY KEY, a text, b text, email text)');
+query($source, 'CREATE TABLE rekeyed_rival (id int PRIMARY KEY, note text, email text);
+	CREATE TABLE readded (id int PRIMARY KEY, note text, email text)');
+query($source, name_table("CREATE TABLE T (id int PRIMARY KEY, a int, b int) $tree;
+	CREATE TABLE T_2 PARTITION OF T FOR VALUES IN (2); INSERT INTO T VALUES (1, 1, 1), (2, 2, 2)", $_))
+  foreach qw(wrong_drop unevenly);
 query($source, name_table("CREATE TABLE T $cases{$_}[0]", $_)) foreach sort keys %cases;
 create_storing_relay($relay, 'ru', $source);
 
@@ -127,7 +142,8 @@ create_storing_relay($relay, 'ru', $source);
 query($relay, q(CALL kafka.alter_relay('ru', options => '{"generated_columns": false}')))
   if $source->pg_version >= 18;
 create_pipeline($relay, 'ru', options => { include => '.*', auto_repair => 'rows', topic_partitions => 1,
-	tables => { reported => $hide, map { $_ => $cases{$_}[1] } keys %cases } });
+	tables => { (map { $_ => $hide } qw(reported readded rekeyed_rival)),
+		map { $_ => $cases{$_}[1] } keys %cases } });
 
 # Without the supervisor no survey describes a table between its migrations.
 stop_applying($relay, $source);
@@ -139,6 +155,20 @@ foreach my $name (sort keys %cases)
 migrate_unreported($source, 'ALTER TABLE former RENAME TO latter; INSERT INTO latter VALUES (1)');
 query($source, q(INSERT INTO reported VALUES (1, 'a', 'b', 'secret');
 	ALTER TABLE reported DROP a, DROP b, DROP email, ADD c text, ADD email text));
+query($source, q(INSERT INTO readded VALUES (1, 'n', 'secret');
+	ALTER TABLE readded DROP note, DROP email, ADD town text, ADD note text, ADD email text;
+	UPDATE readded SET town = 't'));
+
+# The copies of these partitions get their columns from their roots, and must be compared.
+migrate_unreported($source, 'ALTER TABLE wrong_drop DROP a; ALTER TABLE wrong_drop RENAME b TO c;
+	UPDATE wrong_drop SET c = 3 WHERE id = 1; DROP TABLE wrong_drop_1; ALTER TABLE unevenly ADD rank int DEFAULT 5');
+query($source, 'VACUUM FULL unevenly_1');
+
+# The new key may have been called email.
+migrate_unreported($source, q(ALTER TABLE rekeyed_rival RENAME note TO memo;
+	INSERT INTO rekeyed_rival VALUES (1, 'n', 'secret');
+	ALTER TABLE rekeyed_rival DROP email, ADD tenant text NOT NULL DEFAULT 'secret',
+		DROP CONSTRAINT rekeyed_rival_pkey, ADD PRIMARY KEY (tenant, id)));
 $relay->start;
 query($relay, 'ALTER SUBSCRIPTION kafka_relay_ru ENABLE');
 wait_until { query($relay, q(SELECT to_regclass('gone') IS NULL)) eq 't' } 'the survey';
@@ -152,12 +182,18 @@ foreach my $name (sort keys %cases)
 }
 is(list_rows('latter'),   'c {id:1}',         'a renamed table has its new topic at once');
 is(list_rows('reported'), 'c {a:a,b:b,id:1}', 'a later migration that is reported withholds no value');
+is(list_rows('readded'), 'c {id:1,note:n} u {id:1,note:null,town:t}', '... and masks no other column');
+query($source, q(INSERT INTO rekeyed_rival VALUES (2, 'n', 'secret')));
+catch_up($relay);
+is(query($relay, q(SELECT "table" FROM kafka.warnings WHERE kind = 'not_sent' AND reason ~ 'key')), 'rekeyed_rival',
+	'a key that may be hidden holds back its table alone');
 query($relay, qq(SELECT kafka.resync('ru', '$_'))) foreach qw(same_names owed);
 catch_up($relay);
 is_deeply(fold_topic('ru.public.same_names'), ['{"id":1}'], 'the mask has followed an uncertain column');
 is_deeply(fold_topic('ru.public.owed'), ['{"city":"c","id":1,"note":"n"}'],
 	'a column that may have had a hidden name is hidden');
-is(scalar(grep { /secret/ } map { list_changes("ru.public.$_") } keys %cases), 0, 'no record has a hidden value');
+is(scalar(grep { /secret/ } map { list_changes("ru.public.$_") } keys %cases, qw(readded rekeyed_rival)), 0,
+	'no record has a hidden value');
 is(logged($relay, qr/secret/), 0, '... nor has the log');
 
 # These two commands don't wait for a writer, whose rows then arrive after their description.
