@@ -141,6 +141,8 @@ DECLARE
 	message jsonb;
 	inferred jsonb;
 	numbers int[];
+	guessed int[];
+	rivals int[];
 	c jsonb;
 	truth int;
 BEGIN
@@ -150,9 +152,15 @@ BEGIN
 			view #> '{earlier, columns, 0, type}', ARRAY[jsonb_array_length(message -> 'columns')])),
 			earlier, later, hidden);
 		numbers := find_numbers(inferred, kafka.relay_list_columns(inferred));
+		SELECT array_agg(number), array_agg(rival) INTO guessed, rivals
+		FROM kafka.relay_list_rivals(message, numbers, earlier, later, false) WHERE later IS NOT NULL;
+
+		-- The steps of relay_follow_inferred() and relay_mask_rivals() on the copy's masks
+		IF rivals IS NOT NULL OR later IS NULL THEN
+			owed := owed || ARRAY(SELECT unnest(masked) EXCEPT SELECT unnest(numbers));
+		END IF;
 		masked := keep_common(masked || owed, numbers) || find_numbers(inferred, '{email}');
-		owed := owed || ARRAY(SELECT rival FROM kafka.relay_list_rivals(message, numbers, earlier, later, false)
-			WHERE number = ANY (masked) AND later IS NOT NULL);
+		owed := owed || ARRAY(SELECT rival FROM unnest(guessed, rivals) r (number, rival) WHERE number = ANY (masked));
 		masked := masked || keep_common(owed, numbers);
 		FOR c, truth IN SELECT * FROM ROWS FROM (jsonb_array_elements(inferred -> 'columns'),
 			jsonb_array_elements_text(message -> 'numbers')) p
