@@ -174,11 +174,12 @@ tk_poll_arrival(TkArrival *arrival)
 		strcmp(kind, "stopped") == 0 ? TK_ARRIVAL_FAILING : TK_ARRIVAL_PENDING;
 }
 
+/* A description that the relay has inferred may lack what no Relation message shows, such as a dropped NOT NULL. */
 static bool
 await_doubts(Wait *wait)
 {
-	const char *find = "SELECT FROM kafka.relay_table t WHERE (doubt IS NOT NULL OR " TK_AWAITS_MODE ") "
-	"AND obstacle IS NULL AND failure IS NULL LIMIT 1";
+	const char *find = "SELECT FROM kafka.relay_table t WHERE obstacle IS NULL AND failure IS NULL "
+	"AND (doubt IS NOT NULL OR " TK_AWAITS_MODE " OR description ? 'reading') LIMIT 1";
 	TkRelayState state;
 
 	do

@@ -67,7 +67,8 @@ my @harmless = ('ADD note text', 'ALTER code TYPE varchar(9)', 'ALTER n SET NOT 
 
 # A row that follows at once has the migration in its Relation message. Otherwise the survey finds the migration.
 migrate("ALTER TABLE T $_; UPDATE T SET n = n + 1 WHERE id = 1") foreach @harmless;
-await_descriptions();
+is(query($relay, q(SELECT count(*) FROM kafka.relay_table WHERE NOT description ? 'digest')), 0,
+	"wait_for_relay() waits for the source's own descriptions");
 foreach my $command ('ADD remark text', 'ALTER code TYPE text', 'ALTER n DROP NOT NULL', 'DROP remark')
 {
 	migrate("ALTER TABLE T $command");

@@ -10,6 +10,9 @@ use Hints qw(follow_state_hint);
 use Test::More;
 use TransactionalKafka;
 
+# A repair would send the rows that accept_position() has skipped.
+use_options(auto_repair => 'off');
+
 my $node = new_node('main', "max_wal_size = 64MB\nmin_wal_size = 32MB");
 create_server($node);
 
