@@ -17,7 +17,7 @@ my $many = by_tier(40, 400);
 
 my $node = new_node('main', "deadlock_timeout = 50ms\nlog_statement = none");
 query($node, 'CREATE DATABASE busy');
-publish_all_tables($node, 'busy');
+publish_all_tables($node, 'busy', auto_repair => 'off');
 
 #
 # A table is dropped while a command of another session reads all published tables and waits for its lock.

@@ -7,6 +7,9 @@ use warnings;
 use Test::More;
 use TransactionalKafka;
 
+# A repair would send the rows that accept_position() has skipped.
+use_options(auto_repair => 'off');
+
 my $primary = new_node('one', 'wal_keep_size = 1GB');    # for the standby
 plan skip_all => 'from PostgreSQL 16 on the server invalidates such slots' if $primary->pg_version >= 16;
 my $standby = PostgreSQL::Test::Cluster->new('two');

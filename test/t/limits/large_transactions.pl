@@ -8,6 +8,9 @@ use Session ();
 use Test::More;
 use TransactionalKafka;
 
+# A repair after a migration would add to the records that the test counts.
+use_options(auto_repair => 'off');
+
 my @modes = (qw(never default), (is_check_all() ? 'always' : ()), qw(spill drop_all));
 my $node  = new_node('main');
 create_server($node, options => { 'message.max.bytes' => 100_000 });

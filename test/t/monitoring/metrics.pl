@@ -23,7 +23,8 @@ my $source = new_source('source', "max_slot_wal_keep_size = 10GB\n");
 query($source, 'CREATE TABLE copied (id int PRIMARY KEY)');
 create_relay($node, 'metered', $source);
 query($node, 'CREATE TABLE counted (id int PRIMARY KEY, v text)');
-create_pipeline($node, 'counted', tables => ['counted'], options => { undeliverable => 'dead_letter' });
+create_pipeline($node, 'counted', tables => ['counted'],
+	options => { undeliverable => 'dead_letter', auto_repair => 'off' });
 
 subtest 'the numbers are those of the other views' => sub {
 	query($node, "INSERT INTO counted SELECT i, 'x' FROM generate_series(1, 5) i");

@@ -192,7 +192,8 @@ if ($node->pg_version >= 15)
 	query($node, q(CREATE PUBLICATION listed FOR TABLE listed (id, aggregatetype, aggregateid) WITH (publish = 'insert')));
 
 	# Without snapshots, because a table is copied again when its column list changes.
-	create_pipeline($node, 'listed', publication => 'listed', options => { snapshot => 'none', topic_partitions => 1 });
+	create_pipeline($node, 'listed', publication => 'listed',
+		options => { snapshot => 'none', topic_partitions => 1, auto_repair => 'off' });
 	query($node, q(SELECT kafka.set_table('listed', 'listed', '{"route": "outbox"}')));
 	settle($node, 'listed');
 	query($node, q(INSERT INTO listed VALUES (1, 'listed', 'k', 'v')));

@@ -31,7 +31,8 @@ is(value($letter)->{op} . ' ' . $letter->{key}, 'r {"id":2}', '… and a descrip
 
 # A block can have a hundred rows with large values, and they are not all held in memory.
 query($node, q(CREATE TABLE wide (id int PRIMARY KEY, body text); INSERT INTO wide SELECT i, repeat('x', 9000000) FROM generate_series(1, 20) i));
-create_pipeline($node, 'tr_wide', tables => ['wide'], options => { snapshot => 'initial', undeliverable => 'dead_letter', topic_partitions => 1 });
+create_pipeline($node, 'tr_wide', tables => ['wide'],
+	options => { auto_repair => 'off', snapshot => 'initial', undeliverable => 'dead_letter', topic_partitions => 1 });
 consume_until('tr_wide.dead_letter', 20);
 cmp_ok(peak_memory(worker_pid($node, 'tr_wide')), '<', 150_000, 'the large values of a block, 180 MB, take less memory');
 query($node, q(CALL kafka.drop_pipeline('tr_wide', force => true)));

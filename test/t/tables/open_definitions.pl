@@ -118,7 +118,8 @@ SET SESSION AUTHORIZATION alice;
 CREATE TABLE given (id int PRIMARY KEY, c int);
 INSERT INTO given VALUES (1);
 CREATE TABLE kept (id int PRIMARY KEY);
-CALL kafka.create_pipeline('opened_given', 'kafka', '{given,kept}', options => '{"tables": {"given": {"columns": ["id", "c"]}}}');
+CALL kafka.create_pipeline('opened_given', 'kafka', '{given,kept}',
+	options => '{"auto_repair": "off", "tables": {"given": {"columns": ["id", "c"]}}}');
 RESET SESSION AUTHORIZATION;
 ALTER TABLE given OWNER TO bob;
 SQL
