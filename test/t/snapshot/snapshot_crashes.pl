@@ -31,9 +31,10 @@ my $stand = 'snapshot-chunk:wait';
 # Waits until the copy stands behind a chunk: without that it would be over too soon.
 sub await_stand
 {
-	my ($log) = @_;
+	my ($log, $has_ended) = @_;
 
-	wait_until { logged($node, qr/fail-point "snapshot-chunk" waits/, $log) } 'the copy to stand still';
+	wait_until { logged($node, qr/fail-point "snapshot-chunk" waits/, $log) || ($has_ended && $has_ended->()) }
+	'the copy to stand still';
 	return;
 }
 
@@ -82,7 +83,7 @@ foreach my $failure (@failures)
 
 	# A random crash may come after the last chunk, and then the next start only stores the end of the copy.
 	my $has_ended = sub { $failure eq 'random' && is_copied('sn_crash') };
-	wait_until { logged($node, qr/fail-point "snapshot-chunk" waits/, $log) || $has_ended->() } 'the next chunk';
+	await_stand($log, $has_ended);
 	last if $has_ended->();
 }
 set_failpoint($node, '');
