@@ -174,7 +174,10 @@ tk_poll_arrival(TkArrival *arrival)
 		strcmp(kind, "stopped") == 0 ? TK_ARRIVAL_FAILING : TK_ARRIVAL_PENDING;
 }
 
-/* A description that the relay has inferred may lack what no Relation message shows, such as a dropped NOT NULL. */
+/*
+ * Also waits until the source has described each table whose description the relay has only inferred.  An inferred
+ * description lacks what no Relation message shows, such as a dropped NOT NULL.
+ */
 static bool
 await_doubts(Wait *wait)
 {

@@ -1,9 +1,10 @@
 -- ambiguity.sql
 --	  Keeps hidden values hidden if several histories of migrations explain a Relation message.
 --
--- For example, users had (id, note, email), where email is hidden, and now has email under the name note, and a new
--- column.  The second place of a message (id, note, email) may be either column.  numbers.sql guesses one, and its
--- "rivals" are the other columns that fit that place.  Two rules make a wrong guess harmless:
+-- For example, users (id, note, email) hides email.  The source drops note, renames email to note, and adds a new
+-- column email.  A message (id, note, email) may be from before or after these commands, so its second place may hold
+-- the old note or the hidden column.  numbers.sql guesses a column for each place, and the other columns that fit the
+-- place are its "rivals".  Two rules make a wrong guess harmless:
 --
 -- 1. If a rival is hidden, the column is "uncertain".  The tap withholds its values, and a repair follows.
 -- 2. If the guessed column is hidden, a rival may have had its name.  So the rival is "owed" the mask, and gets it as
@@ -32,8 +33,9 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_recall_reading(jsonb, text[]) IS 'internal: the last columns from the source';
 
--- The message of one partition can drop a hidden column from the copies of all.  Returns the description of another
--- partition with a reading that knows of it.  "line" has the descriptions of that partition and of its ancestors.
+-- A guess about one partition can drop a hidden column from the copies of all partitions.  Returns "earlier", the
+-- description of another partition, with a reading that still lists the dropped column as hidden.  "line" has the
+-- descriptions of this partition and of its ancestors.
 CREATE FUNCTION kafka.relay_inherit_lost(earlier jsonb, line jsonb[], hidden text[]) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT CASE WHEN count(*) = 0 THEN earlier ELSE earlier
@@ -47,9 +49,9 @@ COMMENT ON FUNCTION kafka.relay_inherit_lost(jsonb, jsonb[], text[]) IS
 
 -- Lists the rivals at each place of a message, whose columns numbers.sql has given these "numbers".
 --
--- Two things are taken on trust, unless a rival has the name by now.  A message that looks like the source's last
--- description has the same columns, if an event trigger would have reported a change.  And a column of the key is
--- no column from outside the key, because a record needs its key.
+-- Two things are taken on trust, unless a rival now has the name that the message shows at the place.  First, a message
+-- that looks like the source's last description has the same columns, if an event trigger would have reported a change.
+-- Second, a key column has no rival from outside the key, because a record can't be sent without its key.
 CREATE FUNCTION kafka.relay_list_rivals(relation jsonb, numbers integer[], earlier jsonb, later jsonb,
 	has_triggers boolean, OUT name text, OUT number integer, OUT rival integer, OUT rival_name text)
 RETURNS SETOF record LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
@@ -123,8 +125,9 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_owe_masks(oid[], jsonb) IS 'internal: notes the masks that columns must get';
 
--- Owes the "rivals" from a message of the table "leaf" their masks, also in its ancestors, whose own numbers are in
--- the descriptions "later".  Call this when the copy has followed the message, so that rules have seen its names.
+-- Gives the rivals of each hidden column that column's masks, or notes the masks for when the copy gets the rival.  The
+-- message is of the table "leaf".  Its ancestors number their columns differently, as their descriptions in "later"
+-- show.  Call this after the copy has followed the message, so that column_rules have seen the message's names.
 CREATE FUNCTION kafka.relay_mask_rivals(line oid[], leaf oid, later jsonb[], rivals jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

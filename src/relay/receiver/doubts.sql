@@ -40,8 +40,9 @@ COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean, kafka.
 
 -- May the tap have put a value into the wrong column, by this late description or before it?  The tap follows each
 -- Relation message, and relations.sql marks the result as "guessed" unless the catalog confirms it.  But after
--- DROP note and ADD note a message looks as before.  So a description also counts if it both lacks a column and has a
--- new one.  And the copy of a partition or child gets a new column from its parent, whose "missing" may differ.
+-- DROP note and ADD note a message looks as before.  So the answer is also yes if one column is gone and another is
+-- new.  And it is yes if a partition or child has a new column with a "missing" value: its copy gets the column from
+-- the parent's copy, whose value for older rows may differ.
 CREATE FUNCTION kafka.relay_may_have_misread(earlier jsonb, received jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT (received ? 'guessed' AND received -> 'columns' <> earlier -> 'columns') OR NOT (old @> new OR new @> old)

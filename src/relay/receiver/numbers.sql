@@ -20,8 +20,9 @@ COMMENT ON FUNCTION kafka.relay_find_column(jsonb, text, jsonb) IS 'internal: a 
 
 -- Lists the columns that a message with these names may have, each with its first and last possible place there.
 --
--- Equal names prove nothing, because a column can be renamed and renamed back.  But a RENAME writes its catalog row.
--- If that row is older than the message, the column had its present name then, which gives its "proven" place.
+-- Equal names prove nothing, because a column can be renamed and renamed back.  But a RENAME writes the column's row
+-- in pg_attribute.  If that row is older than the message, the message has the column's present name, and this name
+-- gives the column's "proven" place.
 -- The row is older if it is "steady" (../tap/relations.c), or if both descriptions have the same part of the stamp
 -- "versions" for it.  That stamp (../at_source/tables.sql) says nothing of the row of a column with a default.
 CREATE FUNCTION kafka.relay_list_candidates(earlier jsonb, later jsonb, names text[], OUT number integer,

@@ -221,7 +221,8 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_list_line(jsonb, jsonb) IS 'internal: the descriptions of a table and its ancestors';
 
 -- Alters the copies of a table and its ancestors, whose OIDs are "line", by their inferred descriptions.  A guess may
--- drop the wrong column.  So a hidden one gets its masks again if it returns, and all partitions are compared.
+-- drop the wrong column.  So a dropped hidden column gets its masks again if a later description brings it back.
+-- And if a guess drops a column of an ancestor, all tables below that ancestor are compared.
 CREATE FUNCTION kafka.relay_follow_inferred(line oid[], tables jsonb[], types jsonb[], hidden text[], is_guess boolean)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -299,7 +300,8 @@ BEGIN
 	is_changed := inferred <> leaf.earlier OR leaf.copy IS NULL;
 	ids := ARRAY(SELECT (d ->> 'oid')::oid FROM unnest(line.earlier) d);
 
-	-- A dropped table needs no rivals: a column moves only to the left, where the guessed one is a rival at each place.
+	-- A dropped table owes no masks.  In later messages a hidden column can only stand further left, and the tap
+	-- withholds the values at all those places.
 	SELECT jsonb_agg(r) INTO rivals
 	FROM kafka.relay_list_rivals(relation,
 		ARRAY(SELECT (c -> 'number')::integer FROM jsonb_array_elements(inferred -> 'columns') c), leaf.earlier,
