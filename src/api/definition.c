@@ -229,28 +229,30 @@ create_publications(int32 pipeline_id)
 
 /* Writes the rows of a new pipeline and makes its publications. */
 static TkDefinition *
-insert_definition(const char *name, Oid owner, const char *server_name, Oid server, const char *publication,
-				  Oid publication_oid, Jsonb *options, List *tables, List *choices, bool is_takeover)
+insert_definition(const TkDefinition *planned, const TkCall *call)
 {
 	static TkStatement insert = {
 		"INSERT INTO kafka.pipeline (name, owner, server, server_oid, publication, publication_oid, options, old_defaults) "
 		"VALUES ($1, $2::regrole, $3, $4, $5, $6, $7, '{}') ON CONFLICT (name) DO NOTHING", 7,
 		{NAMEOID, OIDOID, NAMEOID, OIDOID, NAMEOID, OIDOID, JSONBOID}, NULL
 	};
+	const char *name = planned->name;
+	const char *publication = planned->publication;
+	Jsonb	   *options = call->given;
 	Datum		values[7];
 	NameData	names[3];
 	TkDefinition *d;
 
 	namestrcpy(&names[0], name);
-	namestrcpy(&names[1], server_name);
+	namestrcpy(&names[1], planned->server_name);
 	values[0] = NameGetDatum(&names[0]);
-	values[1] = ObjectIdGetDatum(owner);
+	values[1] = ObjectIdGetDatum(planned->owner);
 	values[2] = NameGetDatum(&names[1]);
-	values[3] = ObjectIdGetDatum(server);
+	values[3] = ObjectIdGetDatum(planned->server);
 	if (publication != NULL)
 		namestrcpy(&names[2], publication);
 	values[4] = NameGetDatum(&names[2]);
-	values[5] = ObjectIdGetDatum(publication_oid);
+	values[5] = ObjectIdGetDatum(planned->publication_oid);
 	values[6] = JsonbPGetDatum(options);
 	if (tk_execute(&insert, values, publication ? NULL : "    nn ", false) == 0)
 		ereport(ERROR,
@@ -261,7 +263,7 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 				 errhint("Choose another name. To replace the pipeline, first CALL kafka.drop_pipeline('%s'), "
 						 "which discards its unsent changes.", name)));
 	d = tk_definition_by_name(name);
-	d->is_takeover = is_takeover;
+	d->is_takeover = planned->is_takeover;
 	if (publication == NULL)
 		d->pipeline_id = take_free_number(d->pipeline_id);
 	tk_delete_foreign_state(d->pipeline_id);
@@ -276,7 +278,7 @@ insert_definition(const char *name, Oid owner, const char *server_name, Oid serv
 	tk_check_column_rules(d);
 	tk_check_table_rules(d);
 	tk_store_dated_rules(d);
-	include_tables(d, chosen_tables(d, tables, choices), choices, owner);
+	include_tables(d, chosen_tables(d, list_copy(call->tables), call->choices), call->choices, planned->owner);
 	tk_apply_patterns(NULL, d);
 	if (d->patterns.include != NULL && tk_published_oids(d) == NIL && tk_tables_wanted_by_patterns(d) == NIL)
 		ereport(NOTICE,
@@ -375,13 +377,54 @@ begin_creation(FunctionCallInfo fcinfo)
 	SPI_connect_ext(tk_is_atomic(fcinfo) ? 0 : SPI_OPT_NONATOMIC);
 }
 
+typedef struct Creation
+{
+	const TkDefinition *planned;
+	TkCall	   *call;
+	const TkPipelineOptions *options;
+
+	/* The results */
+	TkDefinition *defined;
+	bool		is_heir;
+} Creation;
+
+/* Reads the tables that match the patterns before it locks them, so a DROP TABLE can make it fail. */
+static bool
+define_pipeline(void *arg)
+{
+	Creation   *creation = (Creation *) arg;
+	const TkPipelineOptions *options = creation->options;
+	Privileged	saved;
+	TkDefinition *d;
+
+	lock_given_tables(creation->planned->name, creation->call->tables);
+
+	tk_begin_privileged(&saved);
+	d = insert_definition(creation->planned, creation->call);
+	if (options->include != NIL || options->expect != NIL || options->table_rules != NIL)
+		tk_note_redefinition(NULL, d);
+	if (d->publication != NULL)
+		warn_of_publication(d);
+
+	/* An heir has the patterns of the lost pipeline, or it is held back. */
+	creation->is_heir = tk_begin_heir(d->pipeline_id);
+	tk_review_given_options(d, creation->call, creation->is_heir ? options : NULL);
+	if (creation->is_heir)
+		d = tk_definition_by_id(d->pipeline_id);
+	tell_of_other_pipeline(d);
+	if (!tk_is_developing())
+		tk_warn_of_shared_topics(d, NIL);
+	tk_end_privileged(&saved);
+	creation->defined = d;
+	return true;
+}
+
 static void
 create_pipeline(FunctionCallInfo fcinfo)
 {
 	bool		atomic = tk_is_atomic(fcinfo);
 	bool		later = atomic || tk_is_developing();
 	char	   *name;
-	char	   *server_name;
 	char	   *publication = NULL;
 	Oid			publication_oid = InvalidOid;
 	Oid			server;
@@ -390,19 +433,17 @@ create_pipeline(FunctionCallInfo fcinfo)
 	List	   *tables = NIL;
 	List	   *choices;
 	TkStartPoint *start;
-	bool		is_heir;
-	Privileged	saved;
 	TkDefinition *d;
 	MemoryContext context = CurrentMemoryContext;
-	Oid			owner = GetUserId();
-	TkDefinition planned = {.owner = owner};
+	TkDefinition planned = {.owner = GetUserId()};
 	TkCall		call = {0};
+	Creation	creation = {.planned = &planned,.call = &call};
 
 	name = planned.name = tk_required_name(fcinfo, 0, "pipeline");
-	server_name = planned.server_name = tk_required_name(fcinfo, 1, "server");
+	planned.server_name = tk_required_name(fcinfo, 1, "server");
 	tk_check_pipeline_name(name);
 	tk_check_may_have_slot();
-	server = planned.server = tk_check_kafka_server(server_name);
+	server = planned.server = tk_check_kafka_server(planned.server_name);
 	tk_check_repeated_names(fcinfo, 4);
 	raw_options = PG_ARGISNULL(4) ? tk_no_options() : PG_GETARG_JSONB_P(4);
 	choices = tk_take_table_choices(&raw_options, name);
@@ -430,29 +471,13 @@ create_pipeline(FunctionCallInfo fcinfo)
 	call.tables = tables;
 	planned.publication = publication;
 	planned.publication_oid = publication_oid;
+	planned.is_takeover = start != NULL;
 	tk_survey_topics_of_call(&planned, &call);
-	lock_given_tables(name, tables);
-
-	tk_begin_privileged(&saved);
-	d = insert_definition(name, owner, server_name, server, publication, publication_oid, raw_options,
-						  tables, choices, start != NULL);
-	if (options->include != NIL || options->expect != NIL || options->table_rules != NIL)
-		tk_note_redefinition(NULL, d);
-	if (publication != NULL)
-		warn_of_publication(d);
-
-	/* An heir has the patterns of the lost pipeline, or it is held back. */
-	is_heir = tk_begin_heir(d->pipeline_id);
-	tk_review_given_options(d, &call, is_heir ? options : NULL);
-	if (is_heir)
-	{
-		d = tk_definition_by_id(d->pipeline_id);
+	creation.options = options;
+	tk_retry_beside_ddl(define_pipeline, &creation);
+	d = creation.defined;
+	if (creation.is_heir)
 		start = NULL;			/* the lost pipeline has taken over from the connector */
-	}
-	tell_of_other_pipeline(d);
-	if (!tk_is_developing())
-		tk_warn_of_shared_topics(d, NIL);
-	tk_end_privileged(&saved);
 	if (start != NULL)
 		tk_set_start_point(start, d, choices);
 
@@ -644,52 +669,38 @@ follow_column_rules(const TkDefinition *old, const TkDefinition *d)
 	}
 }
 
-/* SQL: kafka.alter_pipeline(pipeline name, options jsonb) → void */
-Datum
-tk_alter_pipeline(PG_FUNCTION_ARGS)
+typedef struct Alteration
+{
+	const char *name;
+	const char *what;			/* the pipeline, for messages */
+	TkCall		call;
+} Alteration;
+
+static bool
+change_options(void *arg)
 {
 	static TkStatement statement = {
 		"UPDATE kafka.pipeline SET options = $2, generation = generation + 1, "
 		"old_defaults = old_defaults - ARRAY(SELECT pg_catalog.jsonb_object_keys($3)) WHERE pipeline_id = $1",
 		3, {INT4OID, JSONBOID, JSONBOID}, NULL
 	};
-	char	   *name;
-	char	   *what;
+	Alteration *alteration = (Alteration *) arg;
+	const char *name = alteration->name;
+	Jsonb	   *change = alteration->call.given;
 	TkDefinition *d;
 	const TkDefinition *old;
 	const TkPipelineOptions *before;
 	TkPipelineOptions *after;
-	Jsonb	   *change;
 	Jsonb	   *merged;
-	TkCall		call = {0};
 	List	   *described;
 	Privileged	saved;
 	Datum		values[3];
 	ListCell   *lc;
 
-	tk_check_may_define("alter_pipeline()");
-	PreventCommandIfReadOnly("alter_pipeline()");
-	tk_check_repeated_names(fcinfo, 1);
-	SPI_connect();
-	name = tk_required_name(fcinfo, 0, "pipeline");
-	if (PG_ARGISNULL(1))
-		ereport(ERROR,
-				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
-				 errmsg("options must not be null")));
-	what = psprintf("pipeline \"%s\"", name);
-	change = tk_take_start_offset(PG_GETARG_JSONB_P(1), name);
-
-	/* Check the names in the change itself, because null for an unknown option is a mistake too. */
-	tk_check_pipeline_options(change, what);
-	announce_messages(change);
-	d = tk_owned_definition(name);
-	tk_warn_of_refused_options(d, change);
-	call.given = change;
-	tk_survey_topics_of_call(d, &call);
 	d = lock_with_affected_tables(name, change);
 	merged = tk_merge_options(d->raw_options, change);
 	before = tk_options_of(d);
-	after = tk_parse_pipeline_options(merged, what);
+	after = tk_parse_pipeline_options(merged, alteration->what);
 	tell_of_timeouts(after, d->name);
 	tk_check_registry(after, d->server, name);
 	check_progress_topic_unchanged(before, after, name);
@@ -756,9 +767,41 @@ tk_alter_pipeline(PG_FUNCTION_ARGS)
 	if (tk_has_option(change, "children") || changes_patterns(change))
 		follow_unmatched_children(d, described);
 	tk_review_pipeline(d);
-	tk_review_given_options(d, &call, before);
+	tk_review_given_options(d, &alteration->call, before);
 	tk_end_privileged(&saved);
 	tk_definition_changes(d->pipeline_id);
+	return true;
+}
+
+/* SQL: kafka.alter_pipeline(pipeline name, options jsonb) → void */
+Datum
+tk_alter_pipeline(PG_FUNCTION_ARGS)
+{
+	Alteration	alteration = {0};
+	Jsonb	   *change;
+	const TkDefinition *d;
+
+	tk_check_may_define("alter_pipeline()");
+	PreventCommandIfReadOnly("alter_pipeline()");
+	tk_check_repeated_names(fcinfo, 1);
+	SPI_connect();
+	alteration.name = tk_required_name(fcinfo, 0, "pipeline");
+	if (PG_ARGISNULL(1))
+		ereport(ERROR,
+				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
+				 errmsg("options must not be null")));
+	alteration.what = psprintf("pipeline \"%s\"", alteration.name);
+	change = alteration.call.given = tk_take_start_offset(PG_GETARG_JSONB_P(1), alteration.name);
+
+	/* Check the names in the change itself, because null for an unknown option is a mistake too. */
+	tk_check_pipeline_options(change, alteration.what);
+	announce_messages(change);
+	d = tk_owned_definition(alteration.name);
+	tk_warn_of_refused_options(d, change);
+	tk_survey_topics_of_call(d, &alteration.call);
+
+	/* The call reads all tables of the pipeline, but locks only those that it changes.  Others may be dropped. */
+	tk_retry_beside_ddl(change_options, &alteration);
 	SPI_finish();
 	PG_RETURN_VOID();
 }

@@ -73,4 +73,21 @@ is(warnings_beside(q(alter_pipeline('unlocked_people', '{"bigints": "string"}'))
 		'ALTER TABLE people ADD d int'),
 	'rows_missing', 'an option that changes the records has its warning beside a migration');
 
+# The call has listed the tables that get other operations, and waits for the lock of one of them.
+query($node, 'CREATE TABLE stays (id int PRIMARY KEY); CREATE TABLE goes (id int PRIMARY KEY)');
+create_pipeline($node, 'unlocked_drop', tables => [qw(stays goes)]);
+my $drop = $node->background_psql('postgres');
+$drop->query_safe('BEGIN; LOCK goes IN ROW EXCLUSIVE MODE');
+my $call = background_sql($node, q(SELECT kafka.alter_pipeline('unlocked_drop', '{"operations": "insert"}')));
+wait_until {
+	query($node, q(SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query ~ '^SELECT kafka.alter'))
+} 'the call to wait for the table';
+$drop->query_safe('SET client_min_messages = error; DROP TABLE goes; COMMIT');
+$drop->quit;
+$call->{run}->finish;
+unlike($call->{errors}, qr/ERROR/, 'alter_pipeline() outlasts the DROP of one of its tables');
+settle($node, 'unlocked_drop');
+query($node, 'INSERT INTO stays VALUES (1); DELETE FROM stays; INSERT INTO stays VALUES (2)');
+is_deeply([ values_of('after.id', consume_until('unlocked_drop.public.stays', 2)) ], [ 1, 2 ], '... and its option holds');
+
 done_testing();
