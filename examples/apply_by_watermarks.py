@@ -27,7 +27,7 @@ CREATE TABLE IF NOT EXISTS rows (
     PRIMARY KEY (topic, partition, key));
 CREATE TABLE IF NOT EXISTS positions (topic TEXT, partition INTEGER, next INTEGER, PRIMARY KEY (topic, partition));
 """
-PLACEHOLDER = '__debezium_unavailable_value'
+PLACEHOLDERS = ('__debezium_unavailable_value', '"__debezium_unavailable_value"')  # the second is for json columns
 
 Partition = tuple[str, int]
 Offsets = dict[Partition, int]
@@ -126,11 +126,11 @@ def apply_row(database: sqlite3.Connection, record: Message, event: dict[str, An
         database.execute('DELETE FROM rows WHERE topic = ? AND partition = ? AND key = ?', place)
         return
 
-    # An UPDATE has a placeholder for each TOASTed value that it has left unchanged.
-    if event['op'] == 'u' and PLACEHOLDER in row.values():
+    # An UPDATE may have a placeholder for a TOASTed value that it has left unchanged.
+    if event['op'] == 'u' and any(value in PLACEHOLDERS for value in row.values()):
         found = database.execute('SELECT row FROM rows WHERE topic = ? AND partition = ? AND key = ?', place).fetchone()
         old = json.loads(found[0]) if found is not None else {}
-        row = {name: old.get(name, value) if value == PLACEHOLDER else value for name, value in row.items()}
+        row = {name: old.get(name, value) if value in PLACEHOLDERS else value for name, value in row.items()}
     database.execute('REPLACE INTO rows VALUES (?, ?, ?, ?, ?, ?, ?)', (*place, json.dumps(row), *get_origin(event)))
 
 

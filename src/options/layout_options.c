@@ -82,6 +82,9 @@ tk_complete_layout(TkPipelineOptions *options, Jsonb *given, const char *what)
 
 	/* Debezium leaves the field unset in a change, and it is the converter that writes the default for a null. */
 	options->layout.snapshot_is_null = options->layout.like_debezium && options->modes.defaults == TK_DEFAULTS_SCHEMA;
+
+	/* With another "toast" no later record brings the value, and consumers look for Debezium's text. */
+	options->layout.quotes_placeholder = !options->layout.like_debezium && options->toast == TK_TOAST_FETCH;
 }
 
 static bool

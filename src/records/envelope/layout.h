@@ -83,6 +83,7 @@ typedef struct TkLayout
 	TkAdditions headers;
 	bool		like_debezium;	/* Debezium's conventions hold also where ours tell more */
 	bool		snapshot_is_null;	/* source.snapshot of a change is null, and not its default "false" */
+	bool		quotes_placeholder; /* the placeholder of a json column is itself JSON, namely a string */
 	bool		context_headers;	/* add the headers __debezium.context.* */
 	char	   *changed_header; /* names the columns that an UPDATE has changed; NULL: there is no such header */
 	char	   *unchanged_header;	/* the same for the other columns */

@@ -79,12 +79,18 @@ fits_schema(TkBuffer *json, size_t start, const TkSchema *schema)
 	return fits;
 }
 
+int
+tk_placeholder_style(const TkRowPlan *plan)
+{
+	return plan->layout.quotes_placeholder && (plan->style & TK_STYLE_INLINE_JSON) == 0 ? TK_STYLE_QUOTED : 0;
+}
+
 bool
-tk_append_placeholder(TkBuffer *out, const TkType *type, TkColumnPlan *column)
+tk_append_placeholder(TkBuffer *out, const TkRowPlan *plan, const TkType *type, TkColumnPlan *column)
 {
 	size_t		start = out->len;
 
-	tk_append_unavailable(out, type, TK_STYLE_DEBEZIUM);
+	tk_append_unavailable(out, type, TK_STYLE_DEBEZIUM | tk_placeholder_style(plan));
 	if (fits_schema(out, start, column->schema))
 		return true;
 	out->len = start;

@@ -179,7 +179,7 @@ plan_placeholder(TkRowPlan *plan, const TkColumn *column, TkColumnPlan *result)
 
 	if (result->schema->optional)
 		tk_buffer_char(&plan->text, tk_avro_branch(result->schema, false));
-	if (!tk_append_placeholder(&json, &column->type, result) ||
+	if (!tk_append_placeholder(&json, plan, &column->type, result) ||
 		!tk_avro_from_json(&plan->text, result->schema, json.data, json.len))
 		plan->text.len = start;
 	plan->text.failed = plan->text.failed || json.failed;

@@ -40,8 +40,8 @@ plan_placeholder(TkRowPlan *plan, const TkColumn *column, TkColumnPlan *result)
 
 	(void) plan_name(plan, column);
 	if (result->schema == NULL)
-		tk_append_unavailable(&plan->text, &column->type, plan->style);
-	else if (!tk_append_placeholder(&plan->text, &column->type, result))
+		tk_append_unavailable(&plan->text, &column->type, plan->style | tk_placeholder_style(plan));
+	else if (!tk_append_placeholder(&plan->text, plan, &column->type, result))
 		plan->text.len = start;
 	return tk_cut_piece(plan, &start);
 }

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "records/envelope/encode_row.h"
+#include "records/envelope/placeholder.h"
 #include "records/format/binary.h"
 #include "records/format/protobuf.h"
 #include "records/value/value.h"
@@ -210,7 +211,7 @@ protobuf_plan_column(TkRowPlan *plan, const TkColumn *column, TkColumnPlan *resu
 	result->null = plan_json(plan, result->schema, &json);
 
 	/* The placeholder is always Debezium's, because it has the form of the type. */
-	tk_append_unavailable(&json, &column->type, TK_STYLE_DEBEZIUM);
+	tk_append_unavailable(&json, &column->type, TK_STYLE_DEBEZIUM | tk_placeholder_style(plan));
 	result->placeholder = plan_json(plan, result->schema, &json);
 }
 

@@ -18,10 +18,10 @@
 /* The memory for unescaped strings that is kept between records */
 #define TEXT_KEPT	((size_t) 1024 * 1024)
 
-/* A column's placeholder has one form with readable scalars, and another with Debezium's. */
+/* A column's placeholder has one form with readable scalars, another with Debezium's, and a third as valid JSON. */
 typedef struct Placeholders
 {
-	uint64_t	digests[2];
+	uint64_t	digests[3];
 } Placeholders;
 
 struct TkRecordReader
@@ -313,7 +313,8 @@ tk_choose_read_columns(TkRecordReader *reader, const TkRelation *relation)
 		if (!sent[i])
 			continue;
 		reader->placeholders[n].digests[0] = digest_placeholder(reader, type, field, 0);
-		reader->placeholders[n++].digests[1] = digest_placeholder(reader, type, field, TK_STYLE_DEBEZIUM);
+		reader->placeholders[n].digests[1] = digest_placeholder(reader, type, field, TK_STYLE_DEBEZIUM);
+		reader->placeholders[n++].digests[2] = digest_placeholder(reader, type, field, TK_STYLE_DEBEZIUM | TK_STYLE_QUOTED);
 	}
 	note_connect_names(reader, relation);
 	return reader->row.nfields;
@@ -544,7 +545,7 @@ digest_columns(TkRecordReader *reader)
 		}
 		placeholders = reader->placeholders[next - 1].digests;
 		digest = digest_field(reader, field);
-		if (digest == placeholders[0] || digest == placeholders[1])
+		if (digest == placeholders[0] || digest == placeholders[1] || digest == placeholders[2])
 			digest = finish_digest(digest) | TK_DIGEST_UNKNOWN;
 		else if (digest != 0)
 			digest = finish_digest(digest);

@@ -434,6 +434,11 @@ tk_append_unavailable(TkBuffer *out, const TkType *type, int style)
 	bool		array = type->kind == TK_KIND_ARRAY;
 	const TkType *scalar = tk_scalar_type(type);
 
+	if ((style & TK_STYLE_QUOTED) != 0 && scalar->kind == TK_KIND_JSON && (!array || (style & TK_STYLE_DEBEZIUM) != 0))
+	{
+		tk_buffer_string(out, array ? "[\"\\\"" PLACEHOLDER "\\\"\"]" : "\"\\\"" PLACEHOLDER "\\\"\"");
+		return;
+	}
 	if ((style & TK_STYLE_DEBEZIUM) == 0)
 	{
 		append_literal(out, "\"" PLACEHOLDER "\"");

@@ -27,6 +27,7 @@
 #define TK_STYLE_TYPED		32	/* no value has another type than its schema in JSON Schema says: NaN and the
 								 * infinities are null */
 #define TK_STYLE_OWN_DIGITS	64	/* dates and times are written as without the option time_precision */
+#define TK_STYLE_QUOTED		512 /* only for tk_append_unavailable(): the placeholder of a json value is valid JSON */
 
 /*
  * Appends a JSON string with the escapes that "style" asks for.  In the style
