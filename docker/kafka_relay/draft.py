@@ -191,8 +191,8 @@ class Draft:
             yield from ("# The sink would stop at these tables. The end of the file says why.", "exclude:")
             yield from (f"  - {format_value(escape_table(table))}" for table in self.excluded)
         if self.stored:
-            yield "# The relay's disk has all rows of these tables, in clear. Otherwise the record of an UPDATE could"
-            yield "# lack a large value, and the sink would stop, or have a wrong value for some seconds."
+            yield "# The relay's disk has all rows of these tables, in clear. Otherwise the sink would stop at the"
+            yield "# UPDATE of a row that is deleted before the relay has read its large values."
             yield f"store: {format_value('|'.join(['auto', *map(escape_table, self.stored)]))}"
         if self.keyless:
             yield "# This option alters the source's tables that have no replica identity, so that they are sent too."

@@ -41,8 +41,7 @@ WITH RECURSIVE roots AS (
     WHERE relispartition
 ), parts AS (
     SELECT root, relkind, reltuples, key, relreplident = 'f' OR is_usable IS TRUE AS has_identity, relreplident,
-        format('%%s.%%I', relnamespace::regnamespace, relname) AS name, pg_stat_get_live_tuples(reltoastrelid) > 0
-            OR (SELECT relpages > 0 FROM pg_class WHERE oid = c.reltoastrelid) AS has_toasted
+        format('%%s.%%I', relnamespace::regnamespace, relname) AS name
     FROM tree JOIN pg_class c ON c.oid = id, LATERAL (
         SELECT array_agg(attname::text), bool_and(indimmediate AND indisvalid AND {IS_COPIED})
             FILTER (WHERE relreplident <> 'n' AND indexrelid = chosen)
@@ -52,8 +51,7 @@ WITH RECURSIVE roots AS (
 ), totals AS (
     SELECT root, sum(reltuples) FILTER (WHERE relkind = 'r' AND reltuples >= 0) AS rows,
         bool_and(has_identity) FILTER (WHERE relkind = 'r') AS has_identity, json_agg(key) AS keys,
-        array_agg(name ORDER BY name) FILTER (WHERE relkind = 'r' AND relreplident <> 'f') AS without_old_rows,
-        bool_or(has_toasted) AS has_toasted
+        array_agg(name ORDER BY name) FILTER (WHERE relkind = 'r' AND relreplident <> 'f') AS without_old_rows
     FROM parts GROUP BY root
 ), type_names (id, name, has_modifier) AS (
     SELECT oid, CASE typtype WHEN 'e' THEN 'enum' WHEN 'c' THEN 'composite' ELSE typname END::text, false
@@ -82,7 +80,7 @@ SELECT nspname AS schema, relname AS name, format('%%I.%%I', nspname, relname) A
         WHERE attrelid = r.oid AND attnum > 0 AND {IS_COPIED}) AS columns,
     ARRAY(SELECT attname::text FROM pg_attribute
         WHERE attrelid = r.oid AND NOT {IS_COPIED} AND NOT attisdropped ORDER BY attnum) AS generated,
-    coalesce(types, '{{}}') AS types, has_nullable IS TRUE AS has_nullable, has_toasted IS TRUE AS has_toasted,
+    coalesce(types, '{{}}') AS types, has_nullable IS TRUE AS has_nullable,
     coalesce(without_old_rows, '{{}}') AS without_old_rows, coalesce(not_null, '{{}}') AS not_null,
     ARRAY(SELECT attname::text
         FROM pg_class c, LATERAL ({FIND_IDENTITY}) i, unnest(indkey[:indnkeyatts - 1]) WITH ORDINALITY k (number, place)
@@ -111,7 +109,6 @@ class Table:
     generated: list[str]
     types: dict[str, str] = field(default_factory=dict)  # as int4, enum[] or composite; a domain is its base type
     has_nullable: bool = True
-    has_toasted: bool = False  # by the source's statistics
     without_old_rows: list[str] = field(default_factory=list)  # it or its partitions, unless their identity is FULL
     not_null: list[str] = field(default_factory=list)
     record_key: list[str] = field(default_factory=list)  # its replica identity, or else its primary key

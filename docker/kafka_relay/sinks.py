@@ -55,9 +55,9 @@ class Sink:
         return f"the sink can't write the type of its key's column {keys[0]}" if keys else None
 
     def needs_copy(self, table: Table) -> bool:
-        """Unless a relay stores a table, or gets its old rows, an UPDATE's record may lack a TOASTed value."""
-        return bool(table.without_old_rows) and not self.needs_old_rows and (
-            table.has_toasted or any(re.fullmatch(self.stops_at_placeholder, name) for name in table.types.values()))
+        """Unless a relay stores a table, or gets its old rows, the UPDATE of a row that is gone has a placeholder."""
+        return bool(table.without_old_rows) and any(
+            re.fullmatch(self.stops_at_placeholder, name) for name in table.types.values())
 
     def list_steps(self, tables: list[Table]) -> dict[str, list[str]]:
         """Returns each step with the columns that need it."""

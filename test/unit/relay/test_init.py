@@ -158,10 +158,8 @@ class DraftTest(unittest.TestCase):
     def test_a_table_is_stored_only_if_the_sink_would_suffer(self):
         tables = [make_typed("small", {"id": "int4", "body": "jsonb"}),
                   make_typed("list", {"id": "int4", "a": "text[]"}),
-                  make_typed("large", {"id": "int4"}, has_toasted=True),
-                  make_typed("full", {"id": "int4", "a": "text[]"}, has_toasted=True, without_old_rows=[])]
-        for sink, store in (("jdbc", r"auto|public\.large"), ("spark", r"auto|public\.list|public\.large"),
-                            ("flink_json", None), (None, None)):
+                  make_typed("full", {"id": "int4", "a": "text[]"}, without_old_rows=[])]
+        for sink, store in (("jdbc", None), ("spark", r"auto|public\.list"), ("flink_json", None), (None, None)):
             with self.subTest(sink):
                 self.assertEqual(self.read(write(tables, sink=sink)).relay.options.get("store"), store)
 
