@@ -1,2 +1,2 @@
--- ClickHouse needs only a primary key on each table. In a relay, a large value that an UPDATE has left alone is a
--- placeholder for a moment. To prevent that, run: ALTER TABLE orders REPLICA IDENTITY FULL;
+-- ClickHouse needs only a primary key on each table. In a relay, a large value that an UPDATE has left alone can be
+-- a placeholder for a moment. To prevent that, run: ALTER TABLE orders REPLICA IDENTITY FULL;

@@ -500,6 +500,7 @@ repeat_holder(const TkTable *table, const TkTuples *tuples, const TkChange *chan
 	holder->operation = TK_UPDATE;
 	holder->old_kind = change->old_kind == 'O' ? 'O' : 0;
 	holder->lsn = change->lsn + 1;
+	holder->later = NULL;
 
 	/* The version itself may be forgotten before it is sent. */
 	holder->old = holder->new = palloc_extended(measure_values(version->values, n), MCXT_ALLOC_HUGE);

@@ -10,7 +10,9 @@
  * An extra never keeps a record from being sent.  It is left out if the record would be too large with it, if the
  * format has no form for it, or if it can't be decoded.
  *
- * A relay that doesn't store the table has no such value.  Then the whole row follows later (wanted_rows.c).
+ * A relay that doesn't store the table reads such values at its source (../relay/tap/large_values.c).  They never
+ * stop the pipeline, and so are extras unless they can be cut.  If the relay has no value, or one that the pipeline
+ * can't take, the whole row follows later (wanted_rows.c).
  *
  * All this happens after either reader, so it costs nothing for a row that a filter leaves out, and before the masks.
  */
@@ -46,6 +48,7 @@ typedef struct Gap
 {
 	int			column;
 	Datum		pointer;
+	bool		is_relayed;		/* "pointer" is the value itself, which a relay has read at its source */
 	Size		size;			/* of the value without compression */
 	TkMiss		miss;
 } Gap;
@@ -101,6 +104,56 @@ find_gaps(const TkTable *table, const TkTuples *tuples, const TkChange *change)
 	}
 	list_sort(gaps, compare_sizes);
 	return gaps;
+}
+
+/*
+ * A value may be that of a later change.  That change may have made the row fail a filter, which must then hold the
+ * value back.  And a consumer that goes by watermarks must not get a value before its transaction.
+ *
+ * A lost pipeline may have sent the change without its values, so then the whole row is asked for.
+ */
+static bool
+may_take_relayed(const TkTable *table, const TkTuples *tuples, const TkRowChange *row)
+{
+	return tk_can_be_supplied(tuples) && !tuples->is_sent && tk_route_of_row(row) != NULL &&
+		((tuples->unknown->flags & TK_HAS_LATER_VALUES) == 0 ||
+		 (!table->filtered && tk_pipeline->options->watermark_interval == 0));
+}
+
+/* Gives the gaps the values that a relay has read.  Returns false, and gives none, unless it has read them all. */
+static bool
+take_relayed(const TkTable *table, const TkTuples *tuples, List *gaps)
+{
+	bool		isnull = false;
+	ListCell   *lc;
+
+	foreach(lc, gaps)
+	{
+		(void) tk_get_attribute(table, ((const Gap *) lfirst(lc))->column, tuples->relation, tuples->new, &isnull);
+		if (isnull)
+			return false;
+	}
+	foreach(lc, gaps)
+	{
+		Gap		   *gap = (Gap *) lfirst(lc);
+
+		gap->pointer = tk_get_attribute(table, gap->column, tuples->relation, tuples->new, &isnull);
+		gap->is_relayed = true;
+		gap->size = toast_raw_datum_size(gap->pointer);
+	}
+	list_sort(gaps, compare_sizes);
+	return true;
+}
+
+static const bool *
+mark_later_columns(const TkChange *change, const List *gaps)
+{
+	bool	   *later = palloc0(change->relation->ncolumns * sizeof(bool));
+	const ListCell *lc;
+
+	foreach(lc, gaps)
+		later[((const Gap *) lfirst(lc))->column] = true;
+	return later;
 }
 
 static bool
@@ -187,7 +240,9 @@ fill_gaps(const TkTable *table, const TkTuples *tuples, const List *gaps, TkChan
 	foreach(lc, gaps)
 	{
 		Gap		   *gap = (Gap *) lfirst(lc);
-		struct varlena *stored = gap->miss == TK_MISS_NONE ? tk_fetch_toasted(tuples, gap->pointer, &gap->miss) : NULL;
+		struct varlena *stored = gap->miss != TK_MISS_NONE ? NULL :
+		gap->is_relayed ? (struct varlena *) DatumGetPointer(gap->pointer) :
+		tk_fetch_toasted(tuples, gap->pointer, &gap->miss);
 
 		if (stored == NULL)
 			continue;
@@ -339,7 +394,13 @@ tk_add_missing_values(const TkTable *table, const TkTuples *tuples, TkChange *ch
 	gaps = find_gaps(table, tuples, change);
 	if (gaps == NIL)
 		return;
-	if (tk_can_be_supplied(tuples) && (table->sent & TK_OP_INSERT) != 0 && tk_note_wanted_row(tuples))
+	if (may_take_relayed(table, tuples, &row) && take_relayed(table, tuples, gaps))
+	{
+		needed = needed && tk_pipeline->options->cut_large_values;
+		if ((tuples->unknown->flags & TK_HAS_LATER_VALUES) != 0)
+			row.change.later = mark_later_columns(change, gaps);
+	}
+	else if (tk_can_be_supplied(tuples) && (table->sent & TK_OP_INSERT) != 0 && tk_note_wanted_row(tuples))
 	{
 		tk_stats_toast(list_length(gaps), 0);
 		return;

@@ -180,6 +180,19 @@ tk_find_supply_key(Relation copy)
 	return key;
 }
 
+void
+tk_append_key_part(StringInfo key, const char *value)
+{
+	appendStringInfoString(key, key->len == 0 ? "{\"" : ",\"");
+	for (; *value != '\0'; value++)
+	{
+		if (*value == '"' || *value == '\\')
+			appendStringInfoCharMacro(key, '\\');
+		appendStringInfoCharMacro(key, *value);
+	}
+	appendStringInfoCharMacro(key, '"');
+}
+
 char *
 tk_print_supply_key(Relation copy, const TkSupplyKey *key, HeapTuple row)
 {
@@ -193,15 +206,9 @@ tk_print_supply_key(Relation copy, const TkSupplyKey *key, HeapTuple row)
 
 		if (value == NULL)
 			return NULL;
-		appendStringInfoString(&text, i == 0 ? "{\"" : "\",\"");
-		for (; *value != '\0'; value++)
-		{
-			if (*value == '"' || *value == '\\')
-				appendStringInfoCharMacro(&text, '\\');
-			appendStringInfoCharMacro(&text, *value);
-		}
+		tk_append_key_part(&text, value);
 	}
-	appendStringInfoString(&text, "\"}");
+	appendStringInfoChar(&text, '}');
 	printed = key->n > 0 ? pstrdup(text.data) : NULL;
 	pfree(text.data);
 	return printed;

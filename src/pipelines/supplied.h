@@ -18,6 +18,7 @@
 #include "access/attnum.h"
 #include "access/htup.h"
 #include "access/xlogdefs.h"
+#include "lib/stringinfo.h"
 #include "nodes/pg_list.h"
 #include "utils/relcache.h"
 
@@ -70,6 +71,9 @@ extern void tk_reset_supply(int32 pipeline_id, Oid relid);
 
 /* Returns the replica identity's index, or else the primary key.  Takes no lock, and works in decoding too. */
 extern TkSupplyKey tk_find_supply_key(Relation copy);
+
+/* Appends a column's text to the literal of a key, which then lacks only its closing brace. */
+extern void tk_append_key_part(StringInfo key, const char *value);
 
 /* Returns the row's key as the literal of a text array, such as {"7","eu"}.  NULL: no key, or a null in it. */
 extern char *tk_print_supply_key(Relation copy, const TkSupplyKey *key, HeapTuple row);

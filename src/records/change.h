@@ -235,6 +235,7 @@ typedef struct TkChange
 	const TkValue *new;			/* for INSERT and UPDATE */
 	uint64_t	lsn;			/* position of the change's WAL record */
 	const bool *changed;		/* for each column of an UPDATE, if a header needs that; NULL: it isn't known */
+	const bool *later;			/* for each column, whether its new value may be a later change's; NULL: none is */
 } TkChange;
 
 /* The numbers that all records of a transaction repeat.  Only the encoders use them; they need no reset. */

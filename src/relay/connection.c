@@ -310,7 +310,7 @@ check_result(const TkSource *source)
 			 hint != NULL ? errhint("At the source: %s", hint) : 0));
 }
 
-/* Keeps the last result, or the first error.  COPY's result comes before its data. */
+/* Keeps the first error, or the last result that has columns.  COPY's result comes before its data. */
 static void
 await_results(TkSource *source)
 {
@@ -323,7 +323,8 @@ await_results(TkSource *source)
 			receive_more(source);
 		if ((result = PQgetResult(source->conn)) == NULL)
 			break;
-		if (source->result != NULL && PQresultStatus(source->result) == PGRES_FATAL_ERROR)
+		if (source->result != NULL &&
+			(PQresultStatus(source->result) == PGRES_FATAL_ERROR || PQresultStatus(result) == PGRES_COMMAND_OK))
 			PQclear(result);
 		else
 			keep_result(source, result);

@@ -31,7 +31,7 @@ extern bool tk_is_source_open(const TkSource *source);
 extern int	tk_source_version(const TkSource *source);
 extern int	tk_source_pid(const TkSource *source);
 
-/* Without arguments, sql may have several statements.  Returns the rows of the last one. */
+/* Without arguments, sql may have several statements.  Returns the rows of the last query among them. */
 extern TkTextRows tk_source_query(TkSource *source, const char *sql, int nargs, const char *const *args);
 
 /* After an error: rolls the transaction back, or closes the connection if a statement is still running. */

@@ -20,6 +20,15 @@
 	"FROM pg_publication p WHERE pubname ~ " TK_PUBLICATION_NAMES \
 	" AND pubinsert AND pubtruncate AND NOT pubviaroot AND (pubupdate AND pubdelete OR pubname !~ '_all.$'))"
 
+/*
+ * For statements at the source: may commits wait for the relay, as for a synchronous standby?  A role without
+ * pg_read_all_stats sees no sync_state, and so goes by the setting.
+ */
+#define TK_AWAITS_RELAY \
+	"EXISTS (SELECT FROM pg_stat_replication WHERE application_name = 'kafka_relay_NAME' " \
+	"AND coalesce(sync_state IN ('sync', 'quorum'), " \
+	"current_setting('synchronous_standby_names') ~ '[*]|kafka_relay_NAME'))"
+
 /* The administrator's statements for the event triggers */
 #define TK_ENABLE_TRIGGERS "SELECT kafka_relay_NAME.enable_triggers();"
 #define TK_DROP_TRIGGERS "DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_ddl; " \

@@ -19,14 +19,15 @@
 #define TK_PASSED_ORIGIN (PG_UINT16_MAX - 2)
 
 /*
- * A note says that some nulls of a change stand for values which the relay doesn't know.  A passed row contains its
- * note.  Version 1.5 wrote the note as a transactional message with this prefix, before the change.
+ * A note says that some nulls of a change stand for values which the stream lacks.  A passed row contains its note.
+ * If such a column isn't null in a passed row, the relay has read its value at the source.  Version 1.5 wrote the note as a transactional message with this prefix, before the change.
  */
 #define TK_UNKNOWN_VALUES_PREFIX "transactional_kafka unknown values"
 
 #define TK_LACKS_OLD_ROW 1		/* the source has sent at most the old key */
 #define TK_CAN_BE_SUPPLIED 2	/* all are unchanged TOASTed values, and the relay can read the row at its source */
 #define TK_LACKS_OWN_ROW 4		/* with TK_LACKS_OLD_ROW: the copy of a supplied table lacks the old row too */
+#define TK_HAS_LATER_VALUES 8	/* the values that were read at the source may be those of a later change */
 
 typedef struct TkUnknownValues
 {

@@ -150,7 +150,7 @@ class Comparison:
         """Returns the numbers of the columns that each field without a value may be, and the readings of the row."""
         if self.consumer is None or event.after is None:
             return {}, {}
-        row = self.consumer.read_row(event.after, lsn, event.unavailable)
+        row = self.consumer.read_row(event.after, lsn, event.unavailable, event.later)
         meanings = {name: [column for column in self.consumer.known if column.name == name]
                     for name in event.unavailable} | self.consumer.meanings[tuple(event.after)]
         return {name: {column.number for column in columns} for name, columns in meanings.items()

@@ -18,7 +18,8 @@ MASK_KEY = "0123456789abcdef0123456789abcdef"
 MASKED = Type("text", [])
 PLACEHOLDER = "__debezium_unavailable_value"
 PLACEHOLDERS = [PLACEHOLDER, PLACEHOLDER.encode(), base64.b64encode(PLACEHOLDER.encode()).decode(), [PLACEHOLDER],
-                list(PLACEHOLDER.encode()), {PLACEHOLDER: PLACEHOLDER}, f'{{"{PLACEHOLDER}":"{PLACEHOLDER}"}}']
+                list(PLACEHOLDER.encode()), {PLACEHOLDER: PLACEHOLDER}, f'{{"{PLACEHOLDER}":"{PLACEHOLDER}"}}',
+                f'"{PLACEHOLDER}"', [f'"{PLACEHOLDER}"']]
 UNAVAILABLE = "(unavailable)"
 
 # The differences between the consumer's rows and the table. The others are about the way there.
@@ -36,6 +37,7 @@ class Event:
     unavailable: list
     position: tuple  # lsn, and both parts of sequence
     time: int | None = None  # source.ts_us, or the header pg.ts
+    later: tuple = ()  # the columns whose values may be those of a later change
 
     @property
     def lsn(self) -> int:
@@ -57,7 +59,8 @@ def decode(records, reader, plain):
             position = (source["lsn"], tuple(int(part or 0) for part in json.loads(source["sequence"])))
             time = source["ts_us"]
         events.append(Event((record.partition, record.key), op, reader.read(record.key), before, after,
-                            json.loads(headers.get("pg.unavailable") or "[]"), position, time))
+                            json.loads(headers.get("pg.unavailable") or "[]"), position, time,
+                            tuple(json.loads(headers.get("pg.later") or "[]"))))
     return events
 
 
@@ -150,8 +153,11 @@ class Consumer:
             meanings[field] = [column for column in columns if column.number in self.field_columns[field]]
         return meanings
 
-    def read_row(self, image, lsn, unavailable=()):
-        """A column of a row that has no field has no readings, and counts as null."""
+    def read_row(self, image, lsn, unavailable=(), later=()):
+        """A column of a row that has no field has no readings, and counts as null.
+
+        A later value is also read as UNAVAILABLE. So it needn't be that of its version, unless no record follows.
+        """
         fields = tuple(image)
         if fields not in self.meanings:
             self.meanings[fields] = self.find_columns(fields, lsn)
@@ -161,6 +167,8 @@ class Consumer:
         for field, columns in self.meanings[fields].items():
             for column in columns:
                 row.setdefault(column.number, []).append(self.read_value(column, image[field]))
+        row |= {column.number: [*row.get(column.number, ()), UNAVAILABLE] for column in self.known
+                if column.name in later}
         return row | {column.number: [UNAVAILABLE] for column in self.known if column.name in unavailable}
 
     def read_value(self, column, value):
@@ -192,7 +200,7 @@ class Consumer:
         if event.after is not None:
             self.check_version(event, place)
             self.check_key(event)
-            self.store(place, self.read_row(event.after, event.lsn, event.unavailable))
+            self.store(place, self.read_row(event.after, event.lsn, event.unavailable, event.later))
         elif event.op == "tombstone" or event.key is None or not self.round.tombstones:
             self.rows.pop(place, None)
 
@@ -205,7 +213,7 @@ class Consumer:
         """Unless the pipeline fetches TOASTed values, a consumer takes them from the key's previous record."""
         if self.fills_placeholders:
             previous = self.rows.get(place, {})
-            row |= {number: previous[number] for number in previous if UNAVAILABLE in row.get(number, ())}
+            row |= {number: previous[number] for number in previous if row.get(number, [])[:1] == [UNAVAILABLE]}
         if self.v in row:
             self.rows.pop(place, None)
             self.rows[place] = row

@@ -731,6 +731,14 @@ tk_add_row_headers(const TkRowPlan *plan, const TkChange *change, int unknown, T
 			append_name(out, start, relation->columns[plan->json[i]].name);
 	}
 	add_names(out, start, "pg.json_null", record);
+
+	start = out->len;
+	for (i = 0; change->later != NULL && i < relation->ncolumns; i++)
+	{
+		if (change->later[i] && find_new_value(change, i) != NULL)
+			append_name(out, start, relation->columns[i].name);
+	}
+	add_names(out, start, "pg.later", record);
 }
 
 /* Names the sent columns whose entries in "changed" have the wanted value.  Without entries the array is empty. */

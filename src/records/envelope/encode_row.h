@@ -265,6 +265,8 @@ extern TkSpan tk_end_value(const TkRowPlan *plan, TkBuffer *out, size_t start);
  *
  * pg.json_null names the columns that hold JSON's null.  If JSON is written
  * inline, they look like those with SQL's NULL.
+ *
+ * pg.later names the columns whose values may be those of a later change.
  */
 extern void tk_add_row_headers(const TkRowPlan *plan, const TkChange *change, int unknown, TkBuffer *out,
 							   TkRecord *record);

@@ -303,6 +303,10 @@ BEGIN
 			THEN 'a.k' || c.place ELSE quote_nullable(request -> 'after' ->> c.place::integer - 1) END, c.type);
 	END LOOP;
 
+	IF request ? 'values' THEN
+		RETURN kafka_relay_NAME.compose_values(relid, request, slices, asked, prefix);
+	END IF;
+
 	-- This takes a condition for the index, a limit, and a further condition.  No table has a column "xmin" of its own.
 	template := format(CASE WHEN is_checked
 		THEN '(SELECT * FROM (SELECT *, CASE WHEN %3$s THEN true ELSE %4$s END AS xmin '
@@ -344,8 +348,8 @@ END $$;
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_owners_functions() RETURNS SETOF oid LANGUAGE plpgsql STABLE AS $$
 BEGIN
 	RETURN QUERY SELECT oid FROM pg_proc WHERE pronamespace = 'kafka_relay_NAME'::regnamespace
-		AND proname IN ('check_read', 'compose_blocks', 'compose_read', 'find_range_key', 'is_copied',
-			'list_collations', 'list_key_columns', 'list_read_columns', 'publishes_generated', 'refuse_index');
+		AND proname IN ('check_read', 'compose_blocks', 'compose_read', 'compose_values', 'find_range_key',
+			'is_copied', 'list_collations', 'list_key_columns', 'list_read_columns', 'publishes_generated', 'refuse_index');
 END $$;
 
 -- Version 1.6 had this in place of the next function.
@@ -493,7 +497,7 @@ BEGIN
 	END IF;
 	RETURN jsonb_strip_nulls(jsonb_build_object('key', CASE WHEN reader IS NOT NULL THEN key END, 'reader', reader,
 		'server', kafka_relay_NAME.name_server(), 'index_files', files, 'unsound', reason, 'hint', hint,
-		'horizon', pg_current_xact_id(), 'encoding', getdatabaseencoding(), 'has_bounds', true,
+		'horizon', pg_current_xact_id(), 'encoding', getdatabaseencoding(), 'has_bounds', true, 'has_values', true,
 		'obstacle', obstacle,
 		'file', CASE WHEN (kafka_relay_NAME.find_membership(relid)).kind = 'all' AND EXISTS (
 				SELECT FROM pg_class c JOIN pg_am m ON m.oid = c.relam WHERE c.oid = relid AND amname = 'heap')

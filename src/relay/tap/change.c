@@ -230,7 +230,7 @@ tk_pass_change(const TkStreamedChange *change, HeapTuple own)
 	new == change->new;
 	int			flags = (logs_more_than_source(change) ? TK_LACKS_OLD_ROW : 0) |
 	(logs_more_than_source(change) && own == NULL && change->table->is_supplied ? TK_LACKS_OWN_ROW : 0) |
-	(can_be_supplied ? TK_CAN_BE_SUPPLIED : 0);
+	(can_be_supplied ? TK_CAN_BE_SUPPLIED : 0) | (change->has_later_values ? TK_HAS_LATER_VALUES : 0);
 	const TkUnknownValues *note = tk_make_passed_note(change->copy, unknown, flags);
 
 	if (change->kind != LOGICAL_REP_MSG_INSERT)

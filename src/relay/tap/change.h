@@ -24,7 +24,8 @@ typedef struct TkStreamedChange
 	int			column;			/* the one that is being read */
 	HeapTuple	old;			/* at least the replica identity; NULL: an INSERT, or nothing needs it */
 	HeapTuple	new;			/* NULL: a DELETE */
-	Bitmapset  *unknown;		/* columns that are null only because their values are unknown */
+	Bitmapset  *unknown;		/* columns whose values the message lacks; null, unless large_values.c reads them */
+	bool		has_later_values;	/* the values that were read may be those of a later change */
 } TkStreamedChange;
 
 /* Returns the value of a copy's column for its text in a message. */

@@ -27,6 +27,7 @@
 #include "relay/tap/emitted.h"
 #include "relay/tap/fit.h"
 #include "relay/tap/history.h"
+#include "relay/tap/large_values.h"
 #include "relay/tap/messages.h"
 #include "relay/tap/relations.h"
 #include "relay/tap/reports.h"
@@ -95,18 +96,26 @@ pass_own_message(TkStreamMessage message)
 {
 	tk_report_table(NULL);
 	tk_close_catalog_connection();
+	tk_tidy_large_values();
 	tk_outdate_streamed_tables();
 	return has_descriptions(message) && tk_read_ahead(message) ? TK_APPLY_NOT : TK_APPLY;
 }
 
+/* An UPDATE that needs values of the source comes a second time, when the changes after it have been queued. */
 static TkApplying
-pass_unstored(TkStreamedTable *table, char kind, StringInfoData body)
+pass_unstored(TkStreamMessage message, TkStreamedTable *table, char kind, StringInfoData body)
 {
 	TkStreamedChange *change = tk_open_change(table, kind, body);
+	bool		needs_values = tk_needs_large_values(change);
 
 	if (table->uncertain != NULL)
 		tk_note_wrong_copy(table, "a column may be a hidden one", TK_COPY_CHANGES);
-	tk_pass_change(change, NULL);
+	if (!needs_values || !tk_look_ahead(message))
+	{
+		if (needs_values)
+			tk_add_large_values(change);
+		tk_pass_change(change, NULL);
+	}
 	tk_close_change(change);
 	return TK_APPLY_NOT;
 }
@@ -139,7 +148,7 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 	if (table->is_supplied)
 		tk_note_supplied_change(table);
 	if (!table->keeps_rows || tk_is_backlog)
-		return pass_unstored(table, kind, body);
+		return pass_unstored(message, table, kind, body);
 	if (table->is_doubted || table->is_supplied || is_careful)
 		applying = tk_fit_change(table, kind, body);
 	if (applying == TK_APPLY_NOT || tk_apply_directly(table, kind, body, applying == TK_APPLY_QUIETLY))

@@ -38,12 +38,9 @@ PG_FUNCTION_INFO_V1(tk_relay_list_hidden);
 /*
  * A commit is in the stream before queries see it, and for long if it waits for a synchronous standby.  That matters if
  * the transaction has run DDL.  But if the relay counts as such a standby, the commit may be waiting for this worker.
- * A role without pg_read_all_stats sees no sync_state, and so goes by the setting.
  */
 #define FIND_UNSEEN_DDL \
-	"SELECT FROM pg_locks WHERE granted AND NOT EXISTS (SELECT FROM pg_stat_replication " \
-	"WHERE application_name = 'kafka_relay_NAME' AND coalesce(sync_state IN ('sync', 'quorum'), " \
-	"current_setting('synchronous_standby_names') ~ '[*]|kafka_relay_NAME')) GROUP BY virtualtransaction " \
+	"SELECT FROM pg_locks WHERE granted AND NOT " TK_AWAITS_RELAY " GROUP BY virtualtransaction " \
 	"HAVING bool_or(transactionid = $1 AND mode = 'ExclusiveLock') AND bool_or(mode = 'AccessExclusiveLock')"
 
 #define HAS_TRIGGERS \

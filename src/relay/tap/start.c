@@ -275,6 +275,8 @@ tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *options)
 		ereport(WARNING,
 				(errmsg("relay \"%s\" could not make its slot a failover slot: %s", tk_tapped_relay->name,
 						error->message)));
+	tk_streaming_server = MemoryContextStrdup(TopMemoryContext,
+											  tk_text_at(tk_ask_walsender(conn, TK_NAME_SERVER, 1), 0, 0));
 	tk_prove_history(conn);
 	has_begun = tk_wants_emitted_messages() ? start_with_messages(conn, &chosen) :
 		(tk_receiver->walrcv_startstreaming) (conn, &chosen);

@@ -146,10 +146,24 @@ map_to_copy(const TkStreamedTable *table)
 	logicalrep_relmap_update(relation);
 }
 
+static TkStreamedTable *
+find_table(LogicalRepRelId id)
+{
+	return tables != NULL ? hash_search(tables, &id, HASH_FIND, NULL) : NULL;
+}
+
+const StringInfoData *
+tk_find_streamed_relation(LogicalRepRelId id)
+{
+	const TkStreamedTable *table = find_table(id);
+
+	return table != NULL ? &table->relation : NULL;
+}
+
 TkStreamedTable *
 tk_get_streamed_table(LogicalRepRelId id)
 {
-	TkStreamedTable *table = tables != NULL ? hash_search(tables, &id, HASH_FIND, NULL) : NULL;
+	TkStreamedTable *table = find_table(id);
 
 	if (table == NULL)
 		elog(ERROR, "the source has sent a change of table %u without its Relation message", id);

@@ -38,6 +38,10 @@ typedef struct TkStreamedTable
 	XLogRecPtr	warned_until;	/* leaving out a change from before this position needs no further warning */
 	bool		has_warned_of_values;	/* nor does an UPDATE without its TOASTed values */
 
+	/* For large_values.c */
+	Bitmapset  *needed;			/* the copy's columns whose unchanged values a pipeline sends */
+	uint64		needed_in[3];	/* the generation, invalidations and definitions of which that was true */
+
 	/* For fit.c */
 	TransactionId ranges_in;	/* the source's transaction in which the next field was read */
 	TkRanges	ranges;			/* without keys: there are none */
@@ -51,6 +55,9 @@ extern void tk_note_relation(StringInfo body);
 
 /* Returns a table that has had such a message. */
 extern TkStreamedTable *tk_get_streamed_table(LogicalRepRelId id);
+
+/* Returns the body of a table's last Relation message, or NULL if it has had none. */
+extern const StringInfoData *tk_find_streamed_relation(LogicalRepRelId id);
 
 /* Copies may have been altered or put in doubt. */
 extern void tk_outdate_streamed_tables(void);

@@ -4,7 +4,7 @@
  *
  * A worker that rewrites a large copy doesn't answer the walsender, which ends after wal_sender_timeout.  If a part of
  * the transaction were still to come, the worker would fail, and repeat the rewrite without end.  So that part is first
- * read into a file.  Switching the timeout off would do harm, because a shutdown of the source waits for its
+ * queued (queue.c).  Switching the timeout off would do harm, because a shutdown of the source waits for its
  * walsenders.
  */
 #include "postgres.h"
@@ -15,12 +15,13 @@
 #include "miscadmin.h"
 #include "replication/logicalproto.h"
 #include "replication/worker_internal.h"
-#include "storage/buffile.h"
+#include "storage/latch.h"
 #include "utils/builtins.h"
-#include "utils/memutils.h"
 #include "utils/timestamp.h"
 #include "utils/tuplestore.h"
+#include "utils/wait_event.h"
 
+#include "base/clock.h"
 #include "base/failpoint.h"
 #include "relay/tap/encoding.h"
 #include "relay/tap/upstream.h"
@@ -36,14 +37,21 @@
 #define SMALL_BYTES 2048
 #define GATHER_US 5000
 
+/* The limits of tk_look_ahead() and of tk_queue_more() */
+#define LOOK_AHEAD_BYTES ((int64) 64 * 1024 * 1024)
+#define MORE_BYTES ((int64) 4 * 1024 * 1024)
+
 WalReceiverFunctionsType *tk_receiver = NULL;
+const char *tk_streaming_server = NULL;
 const TkRelay *tk_tapped_relay = NULL;
 bool		tk_is_backlog = false;
 TransactionId tk_streamed_xid = InvalidTransactionId;
 
-static BufFile *ahead = NULL;	/* messages, each after its length */
-static bool is_complete;		/* the file has the transaction's commit */
-static char *replayed = NULL;
+static WalReceiverConn *connection;
+static int	queued_commits = 0;
+static bool is_filling = false; /* the worker gets no queued message until more have come */
+static bool needs_commit = false;	/* tk_read_ahead() was called in the present transaction */
+static bool has_ended = false;	/* the queue has the end of the stream */
 
 char
 tk_open_message(TkStreamMessage message, StringInfo body)
@@ -68,60 +76,53 @@ tk_make_keepalive(bool asks)
 	return message;
 }
 
-static void
-store_message(TkStreamMessage message, char kind)
+static bool
+is_commit(TkStreamMessage message)
 {
-	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+	StringInfoData body;
 
-	if (ahead == NULL)
-		ahead = BufFileCreateTemp(true);
-	BufFileWrite(ahead, &message.len, sizeof(message.len));
-	BufFileWrite(ahead, message.data, message.len);
-	is_complete = kind == LOGICAL_REP_MSG_COMMIT;
-	if (is_complete && BufFileSeek(ahead, 0, 0, SEEK_SET) != 0)
-		elog(ERROR, "could not rewind the file of a transaction");
-	MemoryContextSwitchTo(caller);
+	return tk_open_message(message, &body) == LOGICAL_REP_MSG_COMMIT;
+}
+
+static bool
+take_back(TkStreamMessage message)
+{
+	tk_requeue_message(message);
+	is_filling = true;
+	return true;
 }
 
 bool
 tk_read_ahead(TkStreamMessage message)
 {
-	if (ahead != NULL)
-		return false;
-	store_message(message, 0);
-	return true;
+	needs_commit = true;
+	return queued_commits == 0 && !has_ended && take_back(message);
 }
 
 bool
 tk_has_read_ahead(void)
 {
-	return ahead != NULL && is_complete;
+	return needs_commit && queued_commits > 0;
 }
 
-static void
-read_exactly(void *buffer, size_t len)
+bool
+tk_look_ahead(TkStreamMessage message)
 {
-	if (BufFileRead(ahead, buffer, len) != len)
-		elog(ERROR, "the file of a transaction ends before its commit");
+	return queued_commits == 0 && !has_ended && tk_count_queued_bytes() < LOOK_AHEAD_BYTES && take_back(message);
 }
 
 static TkStreamMessage
 replay_message(void)
 {
 	TkStreamMessage message;
-	StringInfoData body;
 
-	TK_FAILPOINT(RELAY_READ_AHEAD);
-	if (replayed != NULL)
-		pfree(replayed);
-	read_exactly(&message.len, sizeof(message.len));
-	message.data = replayed = MemoryContextAllocHuge(TopMemoryContext, (Size) message.len + 1);
-	read_exactly(message.data, message.len);
-	message.data[message.len] = '\0';
-	if (tk_open_message(message, &body) == LOGICAL_REP_MSG_COMMIT)
+	if (needs_commit)
+		TK_FAILPOINT(RELAY_READ_AHEAD);
+	message = tk_take_queued();
+	if (is_commit(message))
 	{
-		BufFileClose(ahead);
-		ahead = NULL;
+		queued_commits--;
+		needs_commit = false;
 	}
 	return message;
 }
@@ -170,23 +171,68 @@ convert_message(TkStreamMessage message)
 	} : message;
 }
 
-/* For each message that is stored the worker gets a keepalive, so that it doesn't take the source for silent. */
+static TkStreamMessage
+receive_message(pgsocket *socket)
+{
+	TkStreamMessage message = {0};
+
+	message.len = (tk_receiver->walrcv_receive) (connection, &message.data, socket);
+	message = convert_message(message);
+	gather_backlog(message);
+	return message;
+}
+
+static void
+queue_message(TkStreamMessage message)
+{
+	tk_queue_message(message);
+	queued_commits += is_commit(message);
+	has_ended = message.len < 0;
+}
+
+/* For each message that is queued the worker gets a keepalive, so that it doesn't take the source for silent. */
 TkStreamMessage
 tk_read_stream(WalReceiverConn *conn, pgsocket *socket)
 {
-	TkStreamMessage message = {0};
+	TkStreamMessage message;
 	StringInfoData body;
-	char		kind;
 
-	if (tk_has_read_ahead())
+	connection = conn;
+	if (!is_filling && !tk_is_queue_empty())
 		return replay_message();
-	message.len = (tk_receiver->walrcv_receive) (conn, &message.data, socket);
-	message = convert_message(message);
-	gather_backlog(message);
-	if (ahead == NULL || (kind = tk_open_message(message, &body)) == 0)
+	message = receive_message(socket);
+	if (!is_filling || tk_open_message(message, &body) == 0)
 		return message;
-	store_message(message, kind);
+	queue_message(message);
+	is_filling = queued_commits == 0 && (needs_commit || tk_count_queued_bytes() < LOOK_AHEAD_BYTES);
 	return tk_make_keepalive(false);
+}
+
+/*
+ * The source's keepalives are queued too.  Their positions lie after queued transactions, which the worker would
+ * otherwise confirm before it has applied them.
+ */
+bool
+tk_queue_more(int64 deadline_us)
+{
+	bool		has_queued = false;
+
+	while (!has_ended && tk_count_queued_bytes() < MORE_BYTES)
+	{
+		pgsocket	socket;
+		TkStreamMessage message = receive_message(&socket);
+		long		timeout = (long) tk_ms_until(deadline_us);
+
+		if (message.len != 0)
+			queue_message(message);
+		else if (has_queued || timeout == 0)
+			break;
+		else
+			(void) WaitLatchOrSocket(NULL, WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, socket, timeout,
+									 PG_WAIT_EXTENSION);
+		has_queued |= message.len != 0;
+	}
+	return has_queued;
 }
 
 TkTextRows

@@ -12,19 +12,17 @@
 
 #include "relay/definition.h"
 #include "relay/rows.h"
-
-/* A message of the replication protocol.  It is valid until the next one is read. */
-typedef struct TkStreamMessage
-{
-	char	   *data;
-	int			len;			/* 0: none has come; negative: the stream has ended */
-} TkStreamMessage;
+#include "relay/tap/queue.h"
 
 /* The functions of libpqwalreceiver, which the tap has replaced */
 extern WalReceiverFunctionsType *tk_receiver;
 
 /* The relay as of the worker's start */
 extern const TkRelay *tk_tapped_relay;
+
+/* A query that names this run of the source's server and the database, and its answer on the stream's connection */
+#define TK_NAME_SERVER "SELECT concat(extract(epoch FROM pg_postmaster_start_time()), ' ', current_database())"
+extern const char *tk_streaming_server;
 
 /* The source's id of the transaction that the worker applies */
 extern TransactionId tk_streamed_xid;
@@ -46,8 +44,20 @@ extern TkStreamMessage tk_read_stream(WalReceiverConn *conn, pgsocket *socket);
  */
 extern bool tk_read_ahead(TkStreamMessage message);
 
-/* Does the present transaction need no more of the connection? */
+/* Has tk_read_ahead() got the rest of the present transaction, which therefore needs no more of the connection? */
 extern bool tk_has_read_ahead(void);
+
+/*
+ * Like tk_read_ahead(), for a look at the changes that follow.  It stops early in a transaction of more than 64 MB.  If
+ * it returns false, the message has the place tk_taken_place in the queue.
+ */
+extern bool tk_look_ahead(TkStreamMessage message);
+
+/*
+ * After tk_look_ahead() has returned false: queues what the source has sent meanwhile, and waits until the deadline if
+ * that is nothing.  Returns false if it has queued nothing, as it also does once the queue has had some megabytes.
+ */
+extern bool tk_queue_more(int64 deadline_us);
 
 /* Before the stream, and in a transaction: runs a statement whose result has this number of columns. */
 extern TkTextRows tk_ask_walsender(WalReceiverConn *conn, const char *sql, int ncolumns);

@@ -45,18 +45,15 @@ CREATE FUNCTION audit.body(n int) RETURNS text RETURN repeat(md5(n::text), CASE 
 SQL
 
 my $journal = <<"SQL";
-CREATE TABLE audit.journal (n bigserial PRIMARY KEY, name text, key text, op text, "row" jsonb);
+CREATE TABLE audit.journal (n bigserial PRIMARY KEY, name text, key text, op text, "row" jsonb, keeps_value boolean);
 CREATE FUNCTION audit.note() RETURNS trigger LANGUAGE plpgsql AS \$\$
 DECLARE
 	before jsonb := to_jsonb(OLD);
 	after jsonb := to_jsonb(NEW);
 BEGIN
-	IF after -> 'body' = before -> 'body' AND length(after ->> 'body') > 2000 THEN
-		after := after || '{"body": "$PLACEHOLDER"}';
-	END IF;
 	INSERT INTO audit.journal VALUES (DEFAULT, TG_ARGV[0], coalesce(after ->> 'aggregateid', after ->> 'id',
 		before ->> 'id'), CASE TG_OP WHEN 'INSERT' THEN 'c' WHEN 'UPDATE' THEN 'u' ELSE 'd' END,
-		coalesce(after -> 'payload', after));
+		coalesce(after -> 'payload', after), after -> 'body' = before -> 'body' AND length(after ->> 'body') > 2000);
 	RETURN NULL;
 END \$\$;
 CREATE TRIGGER note AFTER INSERT ON outbox FOR EACH ROW EXECUTE FUNCTION audit.note('outbox');
@@ -175,14 +172,15 @@ sub stop_writers
 	return;
 }
 
-# Returns the changes since the last call: { "table key" => [[op, row], ...] }.
+# Returns the changes since the last call: { "table key" => [[op, row, keeps_value], ...] }. The last is true
+# for an UPDATE that has left a TOASTed body unchanged.
 sub take_journal
 {
 	my ($source) = @_;
 	my %changes;
 
 	foreach my $line (split /\n/, query($source, q(WITH taken AS (DELETE FROM audit.journal RETURNING *)
-		SELECT json_build_array(name || ' ' || key, op, "row") FROM taken ORDER BY n)))
+		SELECT json_build_array(name || ' ' || key, op, "row", keeps_value) FROM taken ORDER BY n)))
 	{
 		my ($key, @change) = @{ decode_json($line) };
 

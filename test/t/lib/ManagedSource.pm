@@ -17,7 +17,7 @@ use TransactionalKafka;
 our @EXPORT = qw(new_source new_hosted_source new_relay address_of create_relay catch_up relay_becomes has_copies
   list_leftovers list_changes fold_topic try_sql open_session run_hint stop_applying migrate_unreported prepare_source
   run_script_hint stores_rows store_argument repeat_unstored count_scanned lose_relay await_files await_notes
-  create_storing_relay);
+  create_storing_relay withhold_values read_no_values);
 
 my $json = JSON::XS->new->canonical->allow_nonref;
 
@@ -178,6 +178,31 @@ sub stop_applying
 	query($relay, "ALTER SUBSCRIPTION $slot DISABLE");
 	wait_until { query($source, "SELECT active FROM pg_replication_slots WHERE slot_name = '$slot'") ne 't' }
 	'the slot to be free';
+	return;
+}
+
+# Runs the statements so that the relay can't read the TOASTed values that they leave unchanged in these tables. Their
+# records get placeholders. Returns the session whose COMMIT lets the relay read the whole rows.
+sub withhold_values
+{
+	my ($relay, $source, $tables, @statements) = @_;
+	my $locker = open_session($source);
+
+	stop_applying($relay, $source);
+	query($source, $_) foreach @statements;
+	$locker->('BEGIN; LOCK ' . join ', ', @$tables);
+	query($relay, 'ALTER SUBSCRIPTION ' . query($relay, 'SELECT slot_name FROM kafka.relays') . ' ENABLE');
+	return $locker;
+}
+
+# Lets the source answer as the objects of release 2.0 do, which can't read the TOASTed values of an UPDATE. So each such
+# record has placeholders, and the whole row follows.
+sub read_no_values
+{
+	my ($source, $name) = @_;
+
+	query($source, query($source, "SELECT pg_get_functiondef('kafka_relay_$name.plan_read'::regproc)")
+		  =~ s/ 'has_values', true,//r);
 	return;
 }
 

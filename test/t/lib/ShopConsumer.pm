@@ -85,7 +85,7 @@ sub apply_row
 
 # Returns what has come since the last call. All but the changes are counts by table.
 #
-#   changes  as AgedShop::take_journal() returns them
+#   changes  as AgedShop::take_journal() returns them, but without keeps_value
 #   further  the other records
 #   revived  those of them whose keys the topic didn't have
 #   fetches  the changes whose TOASTed values must follow

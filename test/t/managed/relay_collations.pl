@@ -114,8 +114,8 @@ wait_until { count_keys('co.public.stored') > $rows } 'the new row';
 is(query($relay, 'SELECT count(*) FROM stored'), $rows + 1, 'the stream goes on beside an unsound index');
 follow_hint(await_refusal('stored'));
 is(verify($relay, 'co', 'passing'), "equal: $rows matching", 'after the hint an unstored table has its verdict');
-is(scalar(grep { $_->{op} eq 'r' && $_->{after}{n} < 0 } map { value($_) } consume('co.public.passing')), 40,
-	'after the hint all wanted rows come');
+is(scalar(grep { $_->{after}{n} < 0 && $_->{after}{doc} =~ /^[0-9a-f]+$/ } map { value($_) } consume('co.public.passing')),
+	40, 'after the hint each row has come whole, also those that the index has hidden');
 
 at_source(q(UPDATE pg_database SET datcollversion = '1' WHERE datname = 'shop'));
 my $refusal = verify($relay, 'co', 'plain');

@@ -10,7 +10,7 @@ use TransactionalKafka;
 my $source = new_source('source', "shared_preload_libraries = pg_stat_statements\nlog_connections = on\n");
 my $relay  = new_relay('relay');
 
-sub count_rows { return scalar grep { value($_)->{op} eq 'r' } consume("sp.public.$_[0]"); }
+sub count_rows { return scalar grep { $_->{payload} !~ /unavailable/ } consume("sp.public.$_[0]"); }
 
 sub count_entries
 {
@@ -66,7 +66,7 @@ foreach my $user (1 .. 10)
 	catch_up($relay);
 	$entries //= count_entries('read_as|begin_read');
 }
-is(count_rows('users'), 10, 'each wanted row has come');
+is(count_rows('users'), 10, 'each row has come whole');
 is(count_entries('read_as|begin_read'), $entries, 'a further read of a table makes no entry in pg_stat_statements');
 is(count_entries('example'), 0, 'no entry has a key');
 

@@ -85,7 +85,9 @@ sub read_between_changes
 	send_all($relay);
 	query($relay, "SELECT kafka.resync('rt', '$_')") foreach @tables;
 	send_all($relay);
-	write_all("UPDATE t SET n = 1 WHERE id = $id");
+	my $locker = withhold_values($relay, $source, ['supplied'], map { "UPDATE $_ SET n = 1 WHERE id = $id" } @tables);
+	wait_until { list_operations('supplied', $id) eq 'cru' } 'the placeholder';
+	$locker->('COMMIT');
 	wait_until { list_operations('supplied', $id) eq 'crur' } 'the row with the fetched value';
 	query($relay, "CALL kafka.resync_where('rt', 'stored', 'id = $id')");
 	send_all($relay);

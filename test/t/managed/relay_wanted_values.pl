@@ -15,7 +15,7 @@ my $first  = do { local $ENV{TK_SPEEDUP} = ''; new_relay('first') };
 my $second = new_relay('second');
 my $third  = new_relay('third');
 my $fourth = new_relay('fourth');
-my $locker = open_session($source);
+my $locker;
 my @tables = qw(docs narrowed repacked rewritten);
 
 sub adopt
@@ -36,10 +36,7 @@ sub send_placeholders
 	my ($relay, $tables, @statements) = @_;
 	my $position = query($source, 'SELECT pg_current_wal_lsn()');
 
-	query($relay, q(CALL kafka.pause('wv')));
-	query($source, $_) foreach @statements;
-	$locker->("BEGIN; LOCK " . join ', ', @$tables);
-	query($relay, q(CALL kafka.resume('wv')));
+	$locker = withhold_values($relay, $source, $tables, @statements);
 	wait_until { query($relay, 'SELECT count(DISTINCT "table") FROM kafka.relay_wanted') == @$tables } 'the keys';
 	return $position;
 }
@@ -67,7 +64,8 @@ INSERT INTO $_ SELECT g, 0, 0, CASE WHEN g <= 3 THEN repeat('x', 5000) END FROM 
 ALTER TABLE $_ ADD rank int DEFAULT 1;
 SQL
 adopt($first);
-query($source, 'UPDATE docs SET n = 1 WHERE id = 1');
+send_placeholders($first, ['docs'], 'UPDATE docs SET n = 1 WHERE id = 1');
+$locker->('COMMIT');
 catch_up($first);
 my $served = query($source, 'SELECT pg_current_wal_lsn()');
 wait_until { has_slot_passed($served) } 'the slot to pass a served key';
@@ -115,7 +113,8 @@ ok(logged($fourth, qr/has checked table public.repacked after a new file/), 'the
 
 # The DELETE has taken its time before the commits that the relay had applied when it fetched the row.
 my $last_time = sub { (values_of('source.ts_us', grep { $_->{payload} } consume('wv.public.docs')))[-1] };
-query($source, 'UPDATE docs SET n = 9 WHERE id = 1');
+send_placeholders($fourth, ['docs'], 'UPDATE docs SET n = 9 WHERE id = 1');
+$locker->('COMMIT');
 wait_until { list_records('docs') =~ /u1\? r1$/ } 'the fetched row';
 my $read_at = $last_time->();
 commit_at($source, $read_at - 1000, 'DELETE FROM docs WHERE id = 1');

@@ -8,7 +8,7 @@
 use strict;
 use warnings;
 
-use AgedShop qw(@TABLES create_shop start_writers await_writes stop_writers take_journal fetch_rows);
+use AgedShop qw($PLACEHOLDER @TABLES create_shop start_writers await_writes stop_writers take_journal fetch_rows);
 use JSON::XS ();
 use List::Util qw(shuffle sum0 uniq);
 use ManagedSource;
@@ -315,6 +315,27 @@ sub list_excess
 	  grep { $counts->{$_} > ($limits->{$_} // 0) } sort keys %$counts;
 }
 
+# Returns the changes as their records must have them. The relay may have found no way to read an unchanged body, as
+# when the row was deleted, and then the record has the placeholder.
+sub expect_changes
+{
+	my ($journal, $found) = @_;
+	my %expected;
+
+	foreach my $key (keys %$journal)
+	{
+		while (my ($n, $change) = each @{ $journal->{$key} })
+		{
+			my ($op, $row, $keeps_value) = @$change;
+			my $sent = (($found->{$key} // [])->[$n] // [])->[1];
+
+			$row = { %$row, body => $PLACEHOLDER } if $keeps_value && $sent && $sent->{body} eq $PLACEHOLDER;
+			push @{ $expected{$key} }, [ $op, $row ];
+		}
+	}
+	return \%expected;
+}
+
 sub list_wrong_changes
 {
 	my ($found, $expected) = @_;
@@ -353,12 +374,16 @@ sub limit_records
 
 # A comparison reads a table once, and a few rows again: the last keys, and rows that have just changed. A repair reads
 # a row once more to send it. The consumer takes some records of a repair for fetched values.
+#
+# An UPDATE that keeps a TOASTed value has its row read once, or twice if its batch was read before queries saw its
+# commit. A placeholder costs another read. A stream that begins again may repeat these reads.
 sub limit_reads
 {
-	my ($allowed, $counts) = @_;
+	my ($allowed, $counts, $journal) = @_;
 	my %limits = %{ $counts->{fetches} };
 
-	$limits{$_} += $counts->{fetches}{$_} // 0 foreach uniq @{ $allowed->{interrupted} };
+	$limits{s/ .*//r} += 2 * grep { $_->[2] } @{ $journal->{$_} } foreach keys %$journal;
+	$limits{$_} *= 2 foreach grep { $limits{$_} } uniq @{ $allowed->{interrupted} };
 
 	# Only a second read tells that the keys of a detached partition are stale.
 	$limits{$_} += int(1.1 * count_rows($_)) + 10
@@ -384,9 +409,10 @@ sub check_costs
 
 	$shop->await_rest;
 	$consumer->poll;
-	my $counts = $consumer->take_counts;
-	my $limits = limit_reads($allowed, $counts);
-	my $reads  = group_reads($shop->take_reads, $limits);
+	my $counts  = $consumer->take_counts;
+	my $journal = take_journal($shop->source);
+	my $limits  = limit_reads($allowed, $counts, $journal);
+	my $reads   = group_reads($shop->take_reads, $limits);
 
 	note "$name: ", sum0(map { scalar @$_ } values %{ $counts->{changes} }), ' changes; fetched values: ',
 	  format_counts($counts->{fetches}), '; further records: ', format_counts($counts->{further}), '; rows read: ',
@@ -398,7 +424,8 @@ sub check_costs
 	$is_true{'visits skipped'} = 1
 	  if grep({ $_ eq 'visits' } @{ $allowed->{resent} })
 	  && grep { $is_detached{$_} } keys %{ $consumer->get_rows('visits') };
-	is(list_wrong_changes($counts->{changes}, take_journal($shop->source)), '', "$name: each change comes once");
+	is(list_wrong_changes($counts->{changes}, expect_changes($journal, $counts->{changes})), '',
+		"$name: each change comes once");
 	is(join(', ', map { list_wrong_rows($_) } @TABLES), '', "$name: each key of a topic has its table's row");
 	is(list_excess($counts->{further}, limit_records($allowed, $counts)), '', "$name: no needless record is sent");
 	is(format_counts($counts->{revived}), 'none', "$name: no old row is sent");

@@ -202,9 +202,8 @@ foreach my $table (qw(kept lent))
 	catch_up($node);
 	like(compare('verify', 'cv_relay', $table), qr/^different\|2\|0\|2 rows lack/, "$table: verify() tells of cuts");
 	is_deeply(list_events("cv_relay.public.$table"),
-		[   'r - ?/1 pg.cut=["a"]', 'c - ?/2 pg.cut=["a"]', 'd 0/0 -',
-			$table eq 'kept' ? 'c - ?/1 pg.cut=["a"]' : ('c - ?/1', 'r - ?/1 pg.cut=["a"]') ],
-		'... and a row is fetched at most once');
+		[ 'r - ?/1 pg.cut=["a"]', 'c - ?/2 pg.cut=["a"]', 'd 0/0 -', 'c - ?/1 pg.cut=["a"]' ],
+		'... and no row is sent twice');
 }
 query($node, q(SELECT kafka.alter_pipeline('cv_relay', '{"auto_repair": "all"}')));
 foreach my $table (qw(kept lent))
