@@ -6,6 +6,11 @@ ALTER TABLE kafka.hidden_name ADD COLUMN kind "char", ADD COLUMN columns integer
 ALTER TABLE kafka.hidden_name ALTER columns SET STORAGE PLAIN;
 ALTER TABLE kafka.detached_partition ADD COLUMN is_derived boolean, ADD COLUMN filtered_by name;
 
+-- A relay keeps its records as they are.  finish.sql converts the relay of an earlier release than 2.0.
+UPDATE kafka.relay SET options = options || '{"computed_columns": false}',
+	old_defaults = old_defaults || '{"computed_columns": false}'
+WHERE old_defaults IS NOT NULL;
+
 CREATE TABLE kafka.excluded_table (
 	schema name NOT NULL,
 	"table" name NOT NULL,

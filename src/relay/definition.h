@@ -14,7 +14,8 @@
 /* The defaults of a relay's options: of those that only the relay knows, and of those that its source knows too */
 #define TK_RELAY_OWN_DEFAULTS "{\"store\": \"auto\", \"confirm\": \"kafka\", \"adopt\": true}"
 #define TK_RELAY_DEFAULT_OPTIONS \
-	"{\"children\": true, \"event_triggers\": true, \"generated_columns\": true, \"set_replica_identity\": null}"
+	"{\"children\": true, \"event_triggers\": true, \"computed_columns\": true, \"generated_columns\": true, " \
+	"\"set_replica_identity\": null}"
 
 /* A relay that reaches its source sends a heartbeat this often. */
 #define TK_HEARTBEAT_MS 2000

@@ -13,7 +13,7 @@
 --   container    the same, from a container's settings     the same, and of these settings "has_file" and the "nulls"
 --   relay        those of a lost relay's successor, or {}  the lost relay's note or "options", or the row of kafka.relay
 --
--- A row or note that has "old_defaults" is of today's release, and passes only those on.  To keep another default, add
+-- A row or note that has "old_defaults" is of 2.0 or later, and passes only those on.  To keep another default, add
 -- a line to the VALUES.  A relay's "adopt" has no line, because it is an argument of create_relay() that no relay
 -- stores.
 --
@@ -51,6 +51,11 @@ BEGIN
 		('confirm', '"disk"', is_relay AND earlier ->> 'confirm' = 'disk')
 	) d (name, value, applies)
 	WHERE applies;
+
+	-- A relay of 2.0 has "old_defaults" too, but has computed no column.
+	IF is_relay AND has_earlier AND NOT earlier ? 'can_compute' AND NOT allowed ? 'computed_columns' THEN
+		old_defaults := old_defaults || '{"computed_columns": false}';
+	END IF;
 
 	-- A successor that spells an old default out, as the translation of a connector does, has not changed it.
 	old_defaults := old_defaults - ARRAY(SELECT key FROM jsonb_each(given)

@@ -146,7 +146,7 @@ BEGIN
 		WHERE NOT EXISTS (SELECT FROM kafka_relay_NAME.heartbeat);
 	END IF;
 	PERFORM kafka_relay_NAME.enforce_settings(kafka_relay_NAME.settings() || jsonb_object_agg(name, false))
-	FROM unnest('{children, generated_columns, set_replica_identity}'::text[]) name
+	FROM unnest('{children, computed_columns, generated_columns, set_replica_identity}'::text[]) name
 	WHERE options -> name = 'false';
 
 	-- In a restored source the notes must find their tables before any table is published.

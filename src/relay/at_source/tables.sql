@@ -147,13 +147,14 @@ BEGIN
 				FILTER (WHERE attgenerated = 's' AND kafka_relay_NAME.has_option('generated_columns', '[true]')))
 		FROM pg_attribute g, to_jsonb(ARRAY(SELECT i ->> 'name' FROM jsonb_array_elements(columns) i
 			WHERE (i ->> 'number')::smallint = ANY (kafka_relay_NAME.list_inputs(relid, g.attnum)))) inputs
-		WHERE attrelid = relid AND NOT attisdropped AND NOT kafka_relay_NAME.is_copied(attgenerated)
+		WHERE attrelid = relid AND NOT attisdropped AND NOT kafka_relay_NAME.is_in_copy(relid, attnum, attgenerated)
 	) || jsonb_build_object(
 		'is', 'table', 'oid', relid::bigint, 'schema', n.nspname, 'name', c.relname,
 		'logged', c.relpersistence = 'p' AND c.relkind <> 'f', 'file', c.relfilenode::bigint,
 		'toast', c.reltoastrelid::bigint, 'last_column', c.relnatts, 'columns', columns, 'stamped', 2,
 		'generated', (SELECT string_agg('"' || attname || '"', ', ' ORDER BY attnum) FROM pg_attribute
-			WHERE attrelid = relid AND NOT kafka_relay_NAME.is_copied(attgenerated) AND NOT attisdropped),
+			WHERE attrelid = relid AND NOT attisdropped
+				AND NOT kafka_relay_NAME.is_in_copy(relid, attnum, attgenerated)),
 		'generated_columns', kafka_relay_NAME.describe_generated(relid),
 		'expressions', kafka_relay_NAME.describe_expressions(relid, columns),
 		'named_types', (SELECT jsonb_agg(DISTINCT t - 'is') FROM unnest(types) t WHERE t ->> 'is' = 'named'),

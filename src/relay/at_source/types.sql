@@ -56,8 +56,9 @@ BEGIN
 		WHERE adrelid = relid AND adnum = number ORDER BY 1);
 END $$;
 
--- Describes the columns that the stream has.  "missing" is the value of the rows that are older than the column, which
--- a partitioned table leaves to its partitions that store rows.  "default" is there if it is a constant.
+-- Describes the columns that the copy has.  "missing" is the value of the rows that are older than the column, which
+-- a partitioned table leaves to its partitions that store rows.  "default" is there if it is a constant.  A partition
+-- may have an expression that the relay can't compute, so a computed column of its parent always allows null.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_columns(relid oid) RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
 DECLARE
 	holder oid := (
@@ -72,7 +73,8 @@ BEGIN
 			'number', a.attnum, 'name', a.attname, 'type', kafka_relay_NAME.refer_to_type(a.atttypid),
 			'typmod', a.atttypmod,
 			'not_null', a.attnotnull AND NOT EXISTS (SELECT FROM pg_constraint
-				WHERE conrelid = relid AND contype = 'n' AND NOT convalidated AND conkey = ARRAY[a.attnum]),
+				WHERE conrelid = relid AND contype = 'n' AND NOT convalidated AND conkey = ARRAY[a.attnum])
+				AND (formula IS NULL OR NOT EXISTS (SELECT FROM pg_partitioned_table WHERE partrelid = relid)),
 			'missing', (SELECT array_to_string(h.attmissingval, '') FROM pg_attribute h
 				WHERE h.attrelid = holder AND h.attname = a.attname AND h.atthasmissing
 				ORDER BY h.xmax <> 0, age(h.xmin) LIMIT 1),
@@ -81,11 +83,14 @@ BEGIN
 				FROM pg_attrdef d, pg_get_expr(CASE a.attgenerated WHEN '' THEN d.adbin END, 0) e
 				WHERE d.adrelid = relid AND d.adnum = a.attnum
 				ORDER BY d.xmax <> 0, age(d.xmin) LIMIT 1),
-			'inputs', CASE WHEN a.attgenerated <> '' THEN kafka_relay_NAME.list_inputs(relid, a.attnum) END))
+			'inputs', CASE WHEN a.attgenerated <> '' THEN kafka_relay_NAME.list_inputs(relid, a.attnum) END,
+			'formula', formula))
 			ORDER BY a.attnum), '[]')
 		FROM (SELECT DISTINCT ON (attnum) attnum, attname, atttypid, atttypmod, attnotnull, attisdropped, attgenerated
-			FROM pg_attribute WHERE attrelid = relid AND attnum > 0 ORDER BY attnum, xmax <> 0, age(xmin)) a
-		WHERE NOT a.attisdropped AND kafka_relay_NAME.is_copied(a.attgenerated));
+			FROM pg_attribute WHERE attrelid = relid AND attnum > 0 ORDER BY attnum, xmax <> 0, age(xmin)) a,
+			LATERAL (SELECT CASE a.attgenerated WHEN 's' THEN kafka_relay_NAME.find_formula(relid, a.attnum) END
+				OFFSET 0) f (formula)
+		WHERE NOT a.attisdropped AND (formula IS NOT NULL OR kafka_relay_NAME.is_copied(a.attgenerated)));
 END $$;
 
 -- Returns the name under which initdb creates a collation with the same order.  The catalogs' columns for a locale
@@ -102,7 +107,7 @@ BEGIN
 		WHERE c.oid = id AND d.datname = current_database() LIMIT 1);
 END $$;
 
--- A value of a table's row type also has the generated columns that the stream lacks.
+-- A value of a table's row type also has the generated columns that the copy lacks.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.describe_generated(relid oid) RETURNS jsonb LANGUAGE plpgsql STABLE AS $$
 BEGIN
 	RETURN (
@@ -110,7 +115,7 @@ BEGIN
 			'type', kafka_relay_NAME.refer_to_type(atttypid), 'typmod', atttypmod) ORDER BY attnum)
 		FROM (SELECT DISTINCT ON (attnum) attnum, attname, atttypid, atttypmod, attisdropped, attgenerated
 			FROM pg_attribute WHERE attrelid = relid AND attnum > 0 ORDER BY attnum, xmax <> 0, age(xmin)) a
-		WHERE NOT attisdropped AND NOT kafka_relay_NAME.is_copied(attgenerated));
+		WHERE NOT attisdropped AND NOT kafka_relay_NAME.is_in_copy(relid, attnum, attgenerated));
 END $$;
 
 -- Describes the row type of a wanted table, after the types of its fields (receiver/row_types.sql).  The survey comes

@@ -43,9 +43,8 @@
 	"SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL work_mem = '32MB'; " \
 	"SET LOCAL enable_tidscan = on; SET LOCAL enable_indexscan = on; LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; " \
 	"SELECT b.snapshot, b.digests, b.call, b.rest, q -> 'until' @> 'null', q ? 'blocks', " \
-	"array_to_string(ARRAY(SELECT atttypid FROM pg_attribute WHERE attrelid = relid AND attnum > 0 " \
-	"AND NOT attisdropped AND (attgenerated = '' OR attgenerated = 's' AND EXISTS (SELECT FROM pg_publication p " \
-	"WHERE pubname = '%s_all0' AND to_jsonb(p) ->> 'pubgencols' = 's')) ORDER BY attnum), ' '), " \
+	"array_to_string(ARRAY(SELECT atttypid FROM pg_attribute JOIN %s.list_read_columns(relid) ON number = attnum " \
+	"WHERE attrelid = relid ORDER BY attnum), ' '), " \
 	"set_config('statement_timeout', CASE q ->> 'limit' WHEN '1' THEN '0' ELSE '750' END, true), " \
 	SET_REQUEST("q", "%s") " " \
 	"FROM (VALUES (%s::jsonb, %s::oid)) v (q, relid), %s.begin_read(relid, %s::jsonb ->> 'reader', q) b"

@@ -25,10 +25,11 @@
 
 -- Returns whether the lost relay has let the slot pass changes that Kafka lacked, so that only its disk has them.
 -- "note" is its note of the kind "relay", or null.  Today's relays write that note before a pipeline sends.  So without
--- it only the relay of an earlier release counts, from which the new relay has inherited "old_defaults".
+-- it only a relay of 1.x counts, from which the new relay has inherited more "old_defaults" than from one of 2.0.
 CREATE FUNCTION kafka.relay_needs_lost_disk(note jsonb, old_defaults jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT coalesce(note @> '{"confirm": "disk"}' OR note @> '{"relies_on_disk": true}', old_defaults <> '{}')
+	SELECT coalesce(note @> '{"confirm": "disk"}' OR note @> '{"relies_on_disk": true}',
+		old_defaults - 'computed_columns' <> '{}')
 $$;
 COMMENT ON FUNCTION kafka.relay_needs_lost_disk(jsonb, jsonb) IS 'internal: whether only a lost disk may have changes';
 
@@ -235,7 +236,8 @@ BEGIN
 		copies := ARRAY(
 			SELECT "table" FROM kafka.relay_table JOIN pg_class c ON c.oid = "table"
 			WHERE c.oid = to_regclass(qualified) OR ((relkind = 'p' OR relhassubclass)
-					AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation)
+					AND kafka.relay_list_columns(kafka.relay_set_computed_aside(description))
+						<@ kafka.relay_list_columns(relation)
 					AND NOT EXISTS (SELECT FROM kafka.relay_lost_note
 						WHERE note -> 'oid' = relation -> 'oid' AND note ? 'attached'))
 				OR source_oid IN (

@@ -23,11 +23,13 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 				FROM kafka.relay_list_identity(earlier) identity,
 					jsonb_to_recordset(earlier -> 'columns') c (number integer, name text)),
 			'last_column', earlier -> 'last_column',
-			'stamps', jsonb_build_object('versions', earlier #> '{stamps, versions}')))
+			'stamps', jsonb_build_object('versions', earlier #> '{stamps, versions}'))
+			|| jsonb_strip_nulls(jsonb_build_object('computed', earlier -> 'computed')))
 		|| jsonb_build_object('hidden', ARRAY(
 			SELECT jsonb_array_elements(earlier #> '{reading, hidden}')
 			UNION SELECT m -> 'number' FROM jsonb_array_elements(earlier -> 'owed_masks') m
-			UNION SELECT c -> 'number' FROM jsonb_array_elements(earlier -> 'columns') c
+			UNION SELECT c -> 'number'
+				FROM jsonb_array_elements((earlier -> 'columns') || coalesce(earlier -> 'computed', '[]')) c
 				WHERE c ->> 'name' = ANY (hidden)
 			ORDER BY 1))
 $$;
@@ -64,7 +66,12 @@ RETURNS SETOF record LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_c
 			LATERAL (SELECT ARRAY(SELECT c.name FROM jsonb_to_recordset(reading -> 'columns') c (name text, key boolean)
 				WHERE c.key)) k (old_key)
 	), candidates AS MATERIALIZED (
-		SELECT c.* FROM message, kafka.relay_list_candidates(reading,
+		-- A computed column that is gone may have been in the stream meanwhile, after DROP EXPRESSION.
+		SELECT c.* FROM message, kafka.relay_list_candidates(
+			jsonb_set(reading, '{columns}', (reading -> 'columns') || jsonb_path_query_array(reading,
+				'$.computed[*] ? (!(@.number == $later[*]))', jsonb_build_object('later',
+					jsonb_path_query_array(coalesce(later, '{}'), '$.columns.number')
+					|| jsonb_path_query_array(coalesce(later, '{}'), '$.computed.number')))),
 			CASE WHEN later ? 'dropped' THEN later || '{"columns": []}' ELSE later END, names) c
 	), places AS (
 		-- With REPLICA IDENTITY FULL a message shows no key.

@@ -99,7 +99,7 @@ COMMENT ON FUNCTION kafka.relay_choose_doubt(jsonb, jsonb, boolean, boolean, boo
 -- Does the catalog prove that no ALTER TABLE has rewritten a value between two descriptions?  Such a rewrite creates
 -- another TOAST table, and changes the stamps "columns" and "versions", which at_source/tables.sql explains.  Objects
 -- of version 1.7 give no "versions".  A new column without a "missing" value may have had one, or a computed default.
--- A new generated column that the stream lacks changes no record.
+-- A new generated column that the copy lacks changes no record.
 CREATE FUNCTION kafka.relay_keeps_values(earlier jsonb, received jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT (NOT received ? 'repeatable' AND (received ->> 'last_column')::integer = (

@@ -128,7 +128,9 @@ CREATE FUNCTION kafka.relay_digest_shape(d jsonb, last_column jsonb) RETURNS tex
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT md5(concat(d -> 'file', d -> 'primary_key', d -> 'identity_index', d -> 'parents', ARRAY(
 		SELECT (c -> 'number', c -> 'name', c -> 'type') FROM jsonb_array_elements(d -> 'columns') c
-		WHERE c -> 'number' <= last_column OR c ? 'missing')))
+		WHERE c -> 'number' <= last_column OR c ? 'missing'), (
+		SELECT string_agg(c ->> 'formula', ', ') FROM jsonb_array_elements(d -> 'columns') c
+		WHERE c -> 'number' <= last_column)))
 $$;
 COMMENT ON FUNCTION kafka.relay_digest_shape(jsonb, jsonb) IS 'internal: the digest that shows a migration';
 
@@ -253,7 +255,7 @@ CREATE FUNCTION kafka.relay_list_notes() RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 	SELECT jsonb_build_object('is', 'relay', 'history', heartbeat -> 'proven', 'confirm', confirm, 'store', store,
 		'address', kafka.relay_note_address(), 'rules', jsonb_build_object('include', include, 'exclude', exclude),
-		'relies_on_disk', relies_on_disk, 'old_defaults', old_defaults, 'dropped', ARRAY(
+		'relies_on_disk', relies_on_disk, 'old_defaults', old_defaults, 'can_compute', true, 'dropped', ARRAY(
 			SELECT unnest(dropped_pipelines) EXCEPT SELECT name FROM kafka.pipeline WHERE NOT dropping ORDER BY 1))
 	FROM kafka.relay
 	UNION ALL

@@ -31,7 +31,7 @@ BEGIN
 		SELECT (description -> 'schema', description -> 'name') = (relation -> 'schema', relation -> 'name')
 			AND kafka.relay_has_identity(description, relation)
 			AND NOT EXISTS (
-				SELECT FROM ROWS FROM (jsonb_array_elements(description -> 'columns'),
+				SELECT FROM ROWS FROM (jsonb_array_elements(kafka.relay_set_computed_aside(description) -> 'columns'),
 						jsonb_array_elements(relation -> 'columns')) p (d, r)
 					LEFT JOIN pg_attribute a ON a.attrelid = "table" AND a.attname = (d ->> 'name')::name
 				WHERE ((d -> 'name', d -> 'typmod') = (r -> 'name', r -> 'typmod')
@@ -118,12 +118,13 @@ DECLARE
 	names text[] := kafka.relay_list_columns(relation);
 	key text[] := kafka.relay_list_identity(relation);
 	part text := CASE relation ->> 'identity' WHEN 'd' THEN 'primary_key' ELSE 'identity_index' END;
+	computed text[] := ARRAY(SELECT c ->> 'name' FROM jsonb_array_elements(earlier -> 'computed') c);
 	inferred jsonb;
 BEGIN
 	later := coalesce(later, jsonb_build_object('dropped', true,
 		'last_column', (earlier -> 'last_column')::integer + cardinality(names),
 		'columns', ARRAY(SELECT c FROM jsonb_array_elements(earlier -> 'columns') c
-			WHERE c ->> 'name' = ANY (CASE WHEN hidden <@ names THEN names ELSE key END))));
+			WHERE c ->> 'name' = ANY (CASE WHEN hidden <@ (names || computed) THEN names ELSE key END))));
 	inferred := kafka.relay_replace_columns(earlier - 'doubted',
 		kafka.relay_infer_columns(relation, catalog, earlier, later, hidden));
 
@@ -193,14 +194,17 @@ COMMENT ON FUNCTION kafka.relay_infer_ancestor(jsonb, jsonb, jsonb, jsonb, jsonb
 'internal: the description of an ancestor of the table of a Relation message';
 
 -- Returns the descriptions of a table and of its ancestors, these first: the copies' own, and those of the catalog.  A
--- new partition has begun with the columns of its root's copy, and has no stamp that could prove a name.
+-- new partition has begun with the columns of its root's copy, and has no stamp that could prove a name.  Computed
+-- columns are set aside (computed.sql).
 CREATE FUNCTION kafka.relay_list_line(id jsonb, catalog jsonb, OUT copy regclass, OUT earlier jsonb, OUT later jsonb)
 RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	root record;
 BEGIN
-	SELECT "table", description INTO copy, earlier FROM kafka.relay_table WHERE source_oid = id::bigint::oid;
-	SELECT d INTO later FROM jsonb_array_elements(catalog -> 'tables') d WHERE d -> 'oid' = id;
+	SELECT "table", kafka.relay_set_computed_aside(description) INTO copy, earlier
+	FROM kafka.relay_table WHERE source_oid = id::bigint::oid;
+	SELECT kafka.relay_set_computed_aside(d) INTO later
+	FROM jsonb_array_elements(catalog -> 'tables') d WHERE d -> 'oid' = id;
 	IF copy IS NULL AND (catalog -> 'wanted' @> id) IS NOT TRUE THEN
 		RETURN;
 	END IF;
@@ -214,6 +218,9 @@ BEGIN
 			earlier := earlier - '{primary_key, identity_index}'::text[]
 				|| jsonb_strip_nulls(jsonb_build_object('primary_key', root.earlier -> 'primary_key'))
 				|| kafka.relay_number_partition(root.earlier, root.later, later);
+		END IF;
+		IF later ? 'bound' AND root.earlier IS NOT NULL THEN
+			earlier := earlier - 'computed' || kafka.relay_inherit_computed(root.earlier, root.later, later);
 		END IF;
 	END IF;
 	RETURN NEXT;
@@ -256,6 +263,7 @@ DECLARE
 	line record;
 	leaf record;
 	inferred jsonb;
+	whole jsonb;
 	hidden text[];
 	gone jsonb[];
 	was_dropped boolean;
@@ -273,7 +281,8 @@ BEGIN
 	IF leaf.copy IS NULL AND NOT was_dropped AND catalog -> 'tables' -> -1 -> 'bound' IS NULL
 		AND NOT catalog @> '{"never_detached": true}' AND EXISTS (
 			SELECT FROM kafka.relay_table WHERE description ? 'partitioning'
-				AND kafka.relay_list_columns(description) <@ kafka.relay_list_columns(relation))
+				AND kafka.relay_list_columns(kafka.relay_set_computed_aside(description))
+					<@ kafka.relay_list_columns(relation))
 	THEN
 		RAISE 'nothing tells any more whether %.% was a partition, and of which table',
 			relation ->> 'schema', relation ->> 'name'
@@ -308,17 +317,21 @@ BEGIN
 		leaf.later, catalog -> 'has_triggers' = 'true') r
 	WHERE leaf.later IS NOT NULL;
 	IF is_changed THEN
+		whole := kafka.relay_put_computed_back(inferred, leaf.earlier, leaf.later);
 		PERFORM kafka.relay_follow_inferred(ids, ARRAY(
-				SELECT d - '{digest, empty, partitions}'::text[]
+				SELECT kafka.relay_put_computed_back(d, l.earlier, l.later) - '{digest, empty, partitions}'::text[]
 					|| jsonb_build_object('reading', kafka.relay_recall_reading(l.earlier, hidden))
 				FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later),
 					kafka.relay_infer_ancestor(l.earlier, l.later, inferred, leaf.earlier, leaf.later) d
 				WHERE d -> 'oid' <> relation -> 'oid' AND (d <> l.earlier OR l.copy IS NULL))
-			|| (inferred - '{digest, empty}'::text[]
+			|| (whole - '{digest, empty}'::text[]
 				|| jsonb_build_object('reading', kafka.relay_recall_reading(leaf.earlier, hidden))),
 			ARRAY(SELECT t FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'type'), hidden,
 			is_guess => rivals IS NOT NULL OR NOT kafka.relay_is_explained(inferred, leaf.earlier, leaf.later)
-				OR EXISTS (SELECT FROM unnest(line.earlier) d WHERE d @? '$.columns.uncertain'));
+				OR EXISTS (SELECT FROM unnest(line.earlier) d WHERE d @? '$.columns.uncertain')
+				OR EXISTS (SELECT FROM jsonb_path_query(leaf.earlier, '$.computed.number') n
+					WHERE jsonb_path_query_array(leaf.later, '$.computed.number') @> n
+						AND kafka.relay_find_column(whole, 'number', n) IS NULL));
 	END IF;
 	PERFORM kafka.relay_mask_rivals(ids, (relation ->> 'oid')::oid, line.later, rivals) WHERE rivals IS NOT NULL;
 	RETURN is_changed;

@@ -28,6 +28,7 @@
 
 #include "base/subtransaction.h"
 #include "relay/copy_rows.h"
+#include "relay/formulas.h"
 #include "relay/ranges/applied.h"
 #include "relay/supply/held.h"
 #include "slots/wal_reader.h"
@@ -62,6 +63,7 @@ typedef struct Replay
 	Datum		seen;
 	TkSupplyKey identity;		/* the columns by which a change names its row */
 	places_hash *places;		/* NULL: there was no change yet */
+	List	   *formulas;		/* of the copy's computed columns (TkFormula) */
 	MemoryContext context;		/* of one change */
 } Replay;
 
@@ -190,13 +192,18 @@ index_rows(Replay *replay)
 		give_place(replay, print_identity(replay, lfirst(lc)), lc);
 }
 
-/* Returns the new row of an UPDATE, with its unchanged TOASTed values taken from the held row "old". */
+/*
+ * Returns the new row of an UPDATE, with its unchanged TOASTed values taken from the held row "old".  A column that is
+ * computed from such a value and from others may have changed.
+ */
 static HeapTuple
-complete_row(TupleDesc columns, HeapTuple old, HeapTuple new)
+complete_row(const Replay *replay, HeapTuple old, HeapTuple new)
 {
+	TupleDesc	columns = RelationGetDescr(replay->copy);
 	const TkUnknownValues *note = tk_find_passed_note(new);
 	Datum	   *values = palloc(columns->natts * sizeof(Datum));
 	bool	   *nulls = palloc(columns->natts * sizeof(bool));
+	ListCell   *lc;
 
 	if (note == NULL)
 		return new;
@@ -205,6 +212,11 @@ complete_row(TupleDesc columns, HeapTuple old, HeapTuple new)
 	heap_deform_tuple(new, columns, values, nulls);
 	for (int i = 0; i < note->ncolumns; i++)
 		values[note->columns[i] - 1] = heap_getattr(old, note->columns[i], columns, &nulls[note->columns[i] - 1]);
+	foreach(lc, replay->formulas)
+	{
+		if (!tk_compute_column(lfirst(lc), values, nulls))
+			tk_raise_changed();
+	}
 	return heap_form_tuple(columns, values, nulls);
 }
 
@@ -223,7 +235,7 @@ apply_change(Replay *replay, StringInfo rest)
 	after = new != NULL ? print_identity(replay, new) : NULL;
 	if ((cell = take_place(replay, before)) != NULL)
 	{
-		replace_row(replay->held, cell, complete_row(RelationGetDescr(replay->copy), lfirst(cell), new));
+		replace_row(replay->held, cell, complete_row(replay, lfirst(cell), new));
 		replay->held->has_left_key |= after == NULL || strcmp(before, after) != 0;
 	}
 	if (after != NULL)
@@ -283,6 +295,7 @@ tk_pass_held_rows(const TkRead *read, TkHeldRows *held, TkSupplyHead head)
 		tk_raise_changed();
 	if (held->rows != NIL)
 	{
+		replay.formulas = tk_load_formulas(RelationGetRelid(replay.copy));
 		replay.context = AllocSetContextCreate(CurrentMemoryContext, "relay change", ALLOCSET_DEFAULT_SIZES);
 		tk_scan_wal_to_end(tk_wal_next_record(held->since), held->since, apply_if_unseen, &replay);
 		write_rows(replay.copy, held, head);

@@ -128,7 +128,8 @@ build_row(TkStreamedChange *change, const LogicalRepTupleData *data, bool only_i
 		int			place = change->map->attrmap->attnums[i];
 		bool		is_unchanged = get_status(data, place) == LOGICALREP_COLUMN_UNCHANGED;
 		const LogicalRepTupleData *holder = is_unchanged ? &change->old_data : data;
-		bool		is_uncertain = bms_is_member(i + 1, change->table->uncertain);
+		bool		is_uncertain = bms_is_member(i + 1, change->table->uncertain) ||
+		bms_is_member(i + 1, change->table->from_copy);
 
 		nulls[i] = is_uncertain || get_status(holder, place) != LOGICALREP_COLUMN_TEXT;
 		if (nulls[i] && (is_unchanged || is_uncertain))
