@@ -183,7 +183,8 @@ BEGIN
 			attname),
 		coalesce(format_type(t.oid, -1), 'text')
 	FROM pg_attribute LEFT JOIN pg_type t ON t.oid = atttypid AND t.typnamespace = 'pg_catalog'::regnamespace
-	WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped AND kafka_relay_NAME.is_copied(attgenerated);
+	WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped
+		AND kafka_relay_NAME.is_in_copy(relid, attnum, attgenerated);
 END $$;
 
 -- Runs as the table's owner.  The caller must be able to read the rows by itself, and must choose no operator or cast.
@@ -245,7 +246,8 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.compose_read(relid oid, request json
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	columns text := (SELECT string_agg(format('t.%I', attname), ', ' ORDER BY attnum) FROM pg_attribute
-		WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped AND kafka_relay_NAME.is_copied(attgenerated));
+		WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped
+			AND kafka_relay_NAME.is_in_copy(relid, attnum, attgenerated));
 	scan text := format('SELECT %s FROM ONLY %s t WHERE (true OR array_eq(ARRAY[t.*], $1))', columns, relid::regclass);
 	size integer := request ->> 'limit';
 	is_checked boolean := EXISTS (SELECT FROM kafka_relay_NAME.list_collations(relid, request -> 'key'));
@@ -345,7 +347,9 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_owners_functions() RETURNS SETO
 BEGIN
 	RETURN QUERY SELECT oid FROM pg_proc WHERE pronamespace = 'kafka_relay_NAME'::regnamespace
 		AND proname IN ('check_read', 'compose_blocks', 'compose_read', 'find_range_key', 'is_copied',
-			'list_collations', 'list_key_columns', 'list_read_columns', 'publishes_generated', 'refuse_index');
+			'list_collations', 'list_key_columns', 'list_read_columns', 'publishes_generated', 'refuse_index',
+			'find_formula', 'has_option', 'is_in_copy', 'is_portable_expression', 'is_portable_function',
+			'list_field_values', 'list_settings', 'settings');
 END $$;
 
 -- Version 1.6 had this in place of the next function.
