@@ -23,6 +23,7 @@
 #include "relay/tap/apply_limit.h"
 #include "relay/tap/backlog.h"
 #include "relay/tap/change.h"
+#include "relay/tap/computed_values.h"
 #include "relay/tap/direct.h"
 #include "relay/tap/emitted.h"
 #include "relay/tap/fit.h"
@@ -136,6 +137,7 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 		return TK_APPLY_NOT;
 	if (is_skipped || table->is_ignored || (table->inserts_only && kind != LOGICAL_REP_MSG_INSERT))
 		return TK_APPLY_NOT;
+	body = tk_add_computed_values(table, kind, body);
 	if (table->is_supplied)
 		tk_note_supplied_change(table);
 	if (!table->keeps_rows || tk_is_backlog)
@@ -285,6 +287,7 @@ tk_receive_message(WalReceiverConn *conn, char **buffer, pgsocket *socket)
 		tk_bear_silence();
 	tk_follow_message_options();
 	applying = pass_message(message);
+	message = tk_take_completed_message(message);
 	MemoryContextSwitchTo(caller);
 	MemoryContextReset(context);
 	if (applying == TK_APPLY_NOT)

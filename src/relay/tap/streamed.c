@@ -124,7 +124,7 @@ read_uncertain_columns(TkStreamedTable *table)
 
 /* PostgreSQL finds a copy by the message's name, which can be outdated after ALTER SCHEMA. */
 static void
-map_to_copy(const TkStreamedTable *table)
+map_to_copy(TkStreamedTable *table)
 {
 	StringInfoData body = table->relation;
 	LogicalRepRelation *relation = logicalrep_read_rel(&body);
@@ -141,6 +141,7 @@ map_to_copy(const TkStreamedTable *table)
 		relation->nspname = pstrdup(tk_tapped_relay->prefix);
 		relation->relname = "message";
 	}
+	tk_map_computed_columns(table->copy, relation, &table->computed, &table->uncertain);
 	if (tk_is_backlog && !table->fits_backlog)
 		relation->natts = 0;
 	logicalrep_relmap_update(relation);

@@ -11,6 +11,7 @@
 
 #include "relay/copies.h"
 #include "relay/copy_rows.h"
+#include "relay/tap/computed_columns.h"
 
 typedef struct TkStreamedTable
 {
@@ -32,6 +33,10 @@ typedef struct TkStreamedTable
 	bool		is_doubted;		/* the copy may have other rows than the table */
 	bool		differs;		/* ... and is known to have other keys */
 	Bitmapset  *uncertain;		/* the copy's columns that may get the values of a hidden column */
+
+	/* For computed_values.c */
+	TkComputedColumns *computed;	/* NULL: the relay computes no column of the table */
+	Bitmapset  *from_copy;		/* the columns that the present change has computed with values of the copy */
 
 	/* For backlog.c */
 	bool		fits_backlog;	/* the Relation message fits today's description */
