@@ -33,6 +33,7 @@
 #include "emit/topics.h"
 #include "emit/trial.h"
 #include "emit/warn.h"
+#include "own_catalog/copy_marks.h"
 #include "protocol/pipeline.h"
 #include "registry/stats.h"
 
@@ -103,10 +104,31 @@ find_gaps(const TkTable *table, const TkTuples *tuples, const TkChange *change)
 	return gaps;
 }
 
+/* A column that a relay computes may have changed if only some of its inputs are unknown. */
+static bool
+lacks_changed_value(const TkTuples *tuples)
+{
+	List	   *unknown = NIL;
+	ListCell   *lc;
+
+	for (int i = 0; i < tuples->unknown->ncolumns; i++)
+		unknown = lappend_int(unknown, tuples->unknown->columns[i]);
+	foreach(lc, tk_list_copied_generated(RelationGetRelid(tuples->relation)))
+	{
+		const TkGeneratedColumn *column = lfirst(lc);
+		int			known = list_length(list_difference_int(column->inputs, unknown));
+
+		if (list_member_int(unknown, column->number) && known > 0 && known < list_length(column->inputs))
+			return true;
+	}
+	return false;
+}
+
 static bool
 needs_values(const TkTuples *tuples)
 {
-	return tuples->operation == TK_INSERT || tuples->old != NULL || tk_copies_has(RelationGetRelid(tuples->relation));
+	return tuples->operation == TK_INSERT || tuples->old != NULL || tk_copies_has(RelationGetRelid(tuples->relation)) ||
+		(tuples->unknown != NULL && lacks_changed_value(tuples));
 }
 
 static bool
