@@ -174,7 +174,8 @@ def read_pipeline_defaults() -> dict[str, object]:
 
 
 def read_json_macro(name: str) -> dict[str, object]:
-    return dict(json.loads(json.loads(find_all(rf"#define {name}[\s\\]+(.*)", "src/relay/definition.h")[0])))
+    strings = find_all(rf"#define {name}[\s\\]+((?:.*\\\n)*.*)", "src/relay/definition.h")[0]
+    return dict(json.loads("".join(map(json.loads, strings.split("\\\n")))))
 
 
 def add_defaults(forms: dict[str, Schema], defaults: dict[str, object]) -> dict[str, Schema]:
