@@ -11,10 +11,10 @@ use TransactionalKafka;
 
 my $source = new_source('source');
 
-# From version 18 on a relay copies stored generated columns.
+# From version 18 on a relay copies stored generated columns. Before that it computes none with a power.
 my $storage = $source->pg_version >= 18 ? 'VIRTUAL' : 'STORED';
 query($source, <<'SQL' =~ s/STORED/$storage/r);
-CREATE TABLE users (id int PRIMARY KEY, email text, twice int GENERATED ALWAYS AS (2 * id) STORED);
+CREATE TABLE users (id int PRIMARY KEY, email text, twice int GENERATED ALWAYS AS (2 ^ id) STORED);
 CREATE TABLE api_keys (id int PRIMARY KEY);
 CREATE TABLE events (id int PRIMARY KEY) PARTITION BY RANGE (id);
 CREATE UNLOGGED TABLE events_rest PARTITION OF events DEFAULT;

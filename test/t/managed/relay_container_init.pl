@@ -13,14 +13,14 @@ use TransactionalKafka;
 my $source   = new_source('source', "log_statement = all\nautovacuum = off\n");
 my $password = q(not_to_be_shown: \a 'b' #c@/);
 
-# From version 18 on a relay copies stored generated columns.
+# From version 18 on a relay copies stored generated columns. Before that it computes neither of those below.
 my $storage = $source->pg_version >= 18 ? 'VIRTUAL' : 'STORED';
 query($source, <<"SQL" . <<'SQL' =~ s/STORED/$storage/r);
 CREATE ROLE visitor LOGIN PASSWORD 'not_to_be_shown';
 CREATE ROLE relay LOGIN REPLICATION PASSWORD @{[ quote($password) ]};
 SQL
 CREATE TABLE users (id int PRIMARY KEY, email text, password text, has_token boolean,
-	search_token text GENERATED ALWAYS AS (email) STORED);
+	search_token text GENERATED ALWAYS AS (initcap(email)) STORED);
 CREATE TABLE sessions (token text PRIMARY KEY, secret text);
 CREATE TABLE log (line text, api_key text);
 CREATE TABLE late (id int PRIMARY KEY DEFERRABLE);
@@ -205,7 +205,7 @@ SQL
 subtest "the file for a sink gets true warnings, and hints that work" => sub {
 	query($source, 'CREATE DATABASE sunk');
 	query($source, <<'SQL' =~ s/STORED/$storage/r, database => 'sunk');
-CREATE TABLE "Product" (id int PRIMARY KEY, phone text, days date[], twice int GENERATED ALWAYS AS (id * 2) STORED);
+CREATE TABLE "Product" (id int PRIMARY KEY, phone text, days date[], twice int GENERATED ALWAYS AS (2 ^ id) STORED);
 CREATE TABLE customers (name text NOT NULL, id bigint PRIMARY KEY, note text);
 ALTER TABLE customers REPLICA IDENTITY FULL;
 CREATE TABLE visits (id int PRIMARY KEY) PARTITION BY LIST (id);

@@ -33,7 +33,7 @@ query($source, join ";\n", 'CREATE ROLE reader LOGIN REPLICATION; CREATE SCHEMA 
 	'CREATE TABLE visits (id int, ' . define_columns('public.visits') . ')',
 	'CREATE TABLE events (id int PRIMARY KEY, ' . define_columns('public.events') . ') PARTITION BY RANGE (id)',
 	'CREATE TABLE events_part PARTITION OF events DEFAULT',
-	q(ALTER TABLE crm.users ADD derived text GENERATED ALWAYS AS (CASE WHEN id > 0 THEN 'value' END) STORED),
+	q(ALTER TABLE crm.users ADD derived text GENERATED ALWAYS AS (CASE WHEN id > 0 THEN initcap('value') END) STORED),
 	'CREATE UNLOGGED TABLE cache (id int PRIMARY KEY)',
 	map { "INSERT INTO $_ (id) VALUES (1)" } grep { !/_part$/ } sort keys %columns);
 push @{ $columns{'crm.users'} }, 'derived' if $source->pg_version >= 18;

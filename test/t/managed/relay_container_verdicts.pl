@@ -95,7 +95,7 @@ like(run('status'), qr/^0: healthy\n/, 'the relay is healthy after the remedies'
 query($source, <<'SQL');
 CREATE TABLE visits (day date);
 CREATE TABLE mail (id int PRIMARY KEY, body oid);
-CREATE TABLE lines (id int PRIMARY KEY, total int GENERATED ALWAYS AS (id * 2) STORED);
+CREATE TABLE lines (id int PRIMARY KEY, total int GENERATED ALWAYS AS (id ^ 2) STORED);
 SQL
 like(await_repairs(), qr/public.mail large_objects, public.visits not_sent/, 'new tables have warnings');
 my $generated = $source->pg_version < 18 ? 'public.lines incomplete, ' : '';

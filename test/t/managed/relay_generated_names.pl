@@ -28,18 +28,19 @@ sub back_up
 
 query($source, <<'SQL');
 CREATE TABLE staff (id int PRIMARY KEY, email text, twice int GENERATED ALWAYS AS (2 * id) STORED,
-	ruled int GENERATED ALWAYS AS (3 * id) STORED);
+	ruled int GENERATED ALWAYS AS (id ^ 3) STORED);
 INSERT INTO staff VALUES (1, 'private');
 SQL
 my $relay = begin_relay('old');
 
 query($source, q(ALTER TABLE staff ADD login text GENERATED ALWAYS AS (email || 'x') STORED));
 query($source, 'CREATE TABLE later AS TABLE staff; ALTER TABLE later ADD PRIMARY KEY (id)');
-query($source, q(BEGIN; ALTER TABLE staff ADD loud text GENERATED ALWAYS AS (upper(email)) STORED;)
+query($source, q(BEGIN; ALTER TABLE staff ADD loud text GENERATED ALWAYS AS (initcap(email)) STORED;)
 	  . back_up('at_once') . '; COMMIT');
 query($source, <<'SQL');
 CREATE SCHEMA archive;
-CREATE TABLE archive.interns (PRIMARY KEY (id), alias text GENERATED ALWAYS AS (email || 'y') STORED) INHERITS (staff);
+CREATE TABLE archive.interns (PRIMARY KEY (id), alias text GENERATED ALWAYS AS (initcap(email)) STORED)
+	INHERITS (staff);
 INSERT INTO archive.interns VALUES (2, 'private');
 CREATE TABLE of_child AS TABLE archive.interns; ALTER TABLE of_child ADD PRIMARY KEY (id);
 SQL

@@ -91,7 +91,8 @@ my %cases = (
 	# A new partition has other numbers for its columns than its root.
 	after_generated => [ "(g int GENERATED ALWAYS AS (1) STORED, email text, id int PRIMARY KEY) $tree", $hide,
 		[ 'CREATE TABLE T_2 PARTITION OF T FOR VALUES IN (2); ALTER TABLE T ADD v text',
-			q(INSERT INTO T VALUES (DEFAULT, 'secret', 2, 'v')), 'ALTER TABLE T ADD w int' ], 'c {id:2,v:v}' ],
+			q(INSERT INTO T VALUES (DEFAULT, 'secret', 2, 'v')), 'ALTER TABLE T ADD w int' ],
+		$source->pg_version >= 18 ? 'c {id:2,v:v}' : 'c {g:1,id:2,v:v}' ],
 	after_dropped => [ "(a int, note text, email text, id int PRIMARY KEY) $tree", $hide,
 		[ 'ALTER TABLE T DROP a; CREATE TABLE T_2 PARTITION OF T FOR VALUES IN (2); ALTER TABLE T RENAME email TO mail',
 			q(INSERT INTO T VALUES ('n', 'secret', 2)), 'ALTER TABLE T ADD w int' ], 'c {id:2,note:n}' ],

@@ -11,9 +11,6 @@ use TransactionalKafka;
 my $source  = new_node('source');
 my $relay   = new_relay('relay');
 my %options = (include => '.*', exclude => '.*_(new|old)|kafka_relay_.*', auto_repair => 'off', topic_partitions => 1);
-
-# A relay gets generated columns only from version 18 on.
-$options{generated_columns} = \0 if $source->pg_version < 18;
 my %pipeline_of = (mg_direct => $source, mg_relayed => $relay);
 
 # PostgreSQL allows these copies no primary key, since they or their partitions are partitioned by an expression.

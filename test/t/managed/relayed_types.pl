@@ -29,8 +29,7 @@ SQL
 create_storing_relay($relay, 'ty', $source);
 
 # The cases with generated columns are about those that the stream lacks.
-query($relay, q(CALL kafka.alter_relay('ty', options => '{"generated_columns": false}')))
-  if $source->pg_version >= 18;
+query($relay, q(CALL kafka.alter_relay('ty', options => '{"generated_columns": false}')));
 create_pipeline($relay, 'ty', options => {
 	include          => '.*',
 	exclude          => '.*_new',

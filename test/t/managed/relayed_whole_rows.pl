@@ -1,5 +1,5 @@
-# With no option a relay's record has the whole row, as in records/whole_rows.pl. Generated columns need a source of
-# version 18, which TK_SOURCE_INSTALL can name.
+# With no option a relay's record has the whole row, as in records/whole_rows.pl. relay_computed.pl has the columns that
+# a relay computes. Here generated columns need a source of version 18, which TK_SOURCE_INSTALL can name.
 use strict;
 use warnings;
 
@@ -64,7 +64,7 @@ INSERT INTO app.${_}_tags VALUES ('a', 0), ('b', 0);
 SQL
 query($source, 'CREATE TABLE app.clicks (url text); CREATE TABLE outside (name text NOT NULL UNIQUE)');
 create_relay($relay, 'whole', $source, q(include => 'app[.].*', exclude => '.*_private',
-	options => '{"store": ".*[.]stored_.*"}'));
+	options => '{"store": ".*[.]stored_.*", "computed_columns": false}'));
 create_pipeline($relay, 'whole_relayed',
 	options => { include => '.*', column_rules => [ { pattern => '.*[.]email', mask => 'omit' } ] });
 

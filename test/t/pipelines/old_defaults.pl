@@ -11,6 +11,8 @@ use TransactionalKafka;
 
 my $node = new_node('main');
 my $rows = '"children": false, "generated_columns": false, "set_replica_identity": false';
+my $of_relay = qq($rows, "computed_columns": false);
+my $of_2_0   = '"children": true, "generated_columns": true, "set_replica_identity": null';
 my $file = qq("compact_topics": false, "toast": "by_topic", $rows);
 my $all  = qq("compression": "none", $file);
 my $old  = qq("follow": "table", "auto_repair": "off", "resend_history": true, $all);
@@ -56,16 +58,18 @@ foreach my $case (
 	[ 'a successor of an upgraded pipeline', 'container', '{"follow": "name"}', qq({"old_defaults": {$old}}),
 		$old =~ s/"follow": "table", //r, '"follow": "name"' ],
 	[ 'a relay with the defaults', 'relay', '{}', '{"store": true, "confirm": "disk"}',
-		qq("store": true, "confirm": "disk", $rows) ],
+		qq("store": true, "confirm": "disk", $of_relay) ],
 	[ 'a successor that names an option', 'relay', '{"confirm": "kafka"}', '{"store": true, "confirm": "disk"}',
-		qq("store": true, $rows), '"confirm": "kafka"' ],
+		qq("store": true, $of_relay), '"confirm": "kafka"' ],
 	[ 'a relay that gives identities', 'relay', '{}', '{"options": {"set_replica_identity": true}}',
-		'"children": false, "generated_columns": false' ],
+		'"children": false, "generated_columns": false, "computed_columns": false' ],
 	[ 'a new relay', 'relay', '{}', '{}', '' ],
-	[ 'an older relay without notes', 'relay', '{}', '{"options": {"event_triggers": true}}', $rows ],
-	[ 'a relay of today without notes', 'relay', '{}',
-		'{"options": {"children": true, "generated_columns": true, "set_replica_identity": null}}', '' ],
-	[ 'the relay of a file', 'relay', '{}', '{"store": "auto", "confirm": "kafka"}', $rows ])
+	[ 'an older relay without notes', 'relay', '{}', '{"options": {"event_triggers": true}}', $of_relay ],
+	[ 'a relay of 2.0 without notes', 'relay', '{}', qq({"options": {$of_2_0}}), '"computed_columns": false' ],
+	[ 'a relay of 2.0', 'relay', '{}', '{"old_defaults": {}}', '"computed_columns": false' ],
+	[ 'a relay of today without notes', 'relay', '{}', qq({"options": {$of_2_0, "computed_columns": true}}), '' ],
+	[ 'a relay of today', 'relay', '{}', '{"old_defaults": {}, "can_compute": true}', '' ],
+	[ 'the relay of a file', 'relay', '{}', '{"store": "auto", "confirm": "kafka"}', $of_relay ])
 {
 	my ($name, $subject, $given, $earlier, $kept, $other) = @$case;
 	my $options = join ', ', $kept || (), $other // ();

@@ -13,7 +13,14 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace, LATERAL (
 			', ' ORDER BY attname)
 	FROM pg_attribute
 	WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND (attgenerated = '' OR attgenerated = 's' AND EXISTS (
-		SELECT FROM pg_publication p WHERE pubname ~ '^kafka_relay_' AND to_jsonb(p) ->> 'pubgencols' = 's'))
+		SELECT FROM pg_publication p WHERE pubname ~ '^kafka_relay_' AND to_jsonb(p) ->> 'pubgencols' = 's')
+
+		-- The tests of copies let a relay compute only products.
+		OR attgenerated = 's' AND current_setting('server_version_num')::int < 180000
+			AND EXISTS (SELECT FROM pg_attrdef
+				WHERE (adrelid, adnum) = (attrelid, attnum) AND pg_get_expr(adbin, adrelid) ~ '^[\w (*)]+$')
+			AND EXISTS (SELECT FROM pg_proc
+				WHERE proname = 'list_settings' AND pg_get_function_sqlbody(oid) !~ '_columns": false'))
 	) a (names, definitions)
 WHERE c.relkind IN ('r', 'p') AND c.relpersistence = 'p' AND n.nspname !~ '^(pg_|kafka|information_schema)'
 	AND n.nspname || '.' || c.relname ~ :pattern

@@ -30,8 +30,8 @@ SELECT "table", doubts, pg_relation_filenode("table") FROM kafka.relay_table WHE
 SQL
 
 my $list_old_defaults = 'SELECT store, confirm, old_defaults FROM kafka.relay';
-my $old_defaults      = 'true|disk|{"store": true, "confirm": "disk", "children": false, "generated_columns": false, '
-  . '"set_replica_identity": false}';
+my $old_defaults      = 'true|disk|{"store": true, "confirm": "disk", "children": false, "computed_columns": false, '
+  . '"generated_columns": false, "set_replica_identity": false}';
 
 # Each call has the next number, and reads exactly two rows: the counter and its event.
 my $application = <<'SQL';
@@ -535,7 +535,8 @@ sub update_with_defaults_of_2_0
 	  foreach $name, "${name}_paused";
 	wait_until { !query($relay, 'SELECT count(*) FROM kafka.warnings') } 'the repair that was owed';
 	is_deeply(fold_topic("${name}_paused.public.emptied"), [], 'the repair has deleted the truncated key');
-	is(query($relay, $list_old_defaults), '"auto"|kafka|{}', 'the relay has no old default');
+	is(query($relay, $list_old_defaults), '"auto"|kafka|{"computed_columns": false}',
+		'the relay does not begin to compute generated columns');
 	is(query($relay, 'SELECT DISTINCT old_defaults FROM kafka.pipeline'), '{}', 'the pipelines have none either');
 	is(query($relay, q(SELECT sum(pg_relation_size("table")) FROM kafka.relay_table)), 0, 'the relay has no rows');
 	$_->stop foreach $relay, $source;
@@ -997,7 +998,8 @@ END
 	my $plan = $container->run_script(['plan']);
 	like($plan, qr/^0: (?!.*set by SQL)(?:.*\n)?Nothing would change/s, 'the plan has no change');
 	is(join(' ', sort keys %{ { map { $_ => 1 } $plan =~ /earlier release .*?value: (\w+)/g } }),
-		$version ge '2.0' ? '' : 'auto_delete children compact_topics generated_columns set_replica_identity',
+		$version ge '2.0' ? 'computed_columns'
+		: 'auto_delete children compact_topics computed_columns generated_columns set_replica_identity',
 		'the plan lists the old defaults');
 	$container->health_becomes(qr/^0: healthy/, 'the container is healthy');
 	$container->kill_all;
