@@ -111,7 +111,7 @@ def part_topics(prefix: str, tables: list[Table]) -> dict[str, str]:
 def describe_table(table: Table) -> str:
     facts = [f"about {table.rows:,} rows"] if table.rows and table.rows > 1 else []
     facts += ["its records have no key"] * (not table.key)
-    facts += [f"without its generated columns {', '.join(table.generated)}"] * bool(table.generated)
+    facts += [f"perhaps without its generated columns {', '.join(table.generated)}"] * bool(table.generated)
     return table.qualified + (f": {'; '.join(facts)}" if facts else "")
 
 

@@ -13,7 +13,7 @@ from psycopg.rows import class_row
 
 from .jdbc import convert_jdbc_url
 from .options import omit
-from .preview import FIND_IDENTITY, IS_COPIED
+from .preview import FIND_IDENTITY, IS_COPIED, MAY_BE_SENT
 from .problems import Problem
 
 PASSWORD_VARIABLE = "SOURCE_PASSWORD"
@@ -66,7 +66,7 @@ WITH RECURSIVE roots AS (
             WHEN name = 'bit' AND atttypmod > 1 THEN 'bit(n)' ELSE name END
         ORDER BY attnum) AS types, array_agg(attname::text ORDER BY attnum) FILTER (WHERE attnotnull) AS not_null
     FROM roots JOIN pg_attribute ON attrelid = oid JOIN type_names ON id = atttypid
-    WHERE attnum > 0 AND {IS_COPIED} GROUP BY attrelid)
+    WHERE attnum > 0 AND {MAY_BE_SENT} GROUP BY attrelid)
 SELECT nspname AS schema, relname AS name, format('%%I.%%I', nspname, relname) AS qualified, relkind AS kind,
     relpersistence = 'u' AS is_unlogged, rows::bigint, has_identity IS NOT FALSE AS has_identity,
     ARRAY(SELECT DISTINCT json_array_elements_text(key) FROM json_array_elements(keys) key
@@ -77,7 +77,7 @@ SELECT nspname AS schema, relname AS name, format('%%I.%%I', nspname, relname) A
         WHERE classid = 'pg_namespace'::regclass AND objid = relnamespace AND deptype = 'e') AS is_internal,
     (SELECT coalesce(json_object_agg(attname, typcategory ORDER BY attnum), '{{}}')
         FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
-        WHERE attrelid = r.oid AND attnum > 0 AND {IS_COPIED}) AS columns,
+        WHERE attrelid = r.oid AND attnum > 0 AND {MAY_BE_SENT}) AS columns,
     ARRAY(SELECT attname::text FROM pg_attribute
         WHERE attrelid = r.oid AND NOT {IS_COPIED} AND NOT attisdropped ORDER BY attnum) AS generated,
     coalesce(types, '{{}}') AS types, has_nullable IS TRUE AS has_nullable,
@@ -154,7 +154,7 @@ def format_url(parameters: dict[str, str]) -> str:
 
 def read_catalog(connection: psycopg.Connection[tuple[str]], include: str, is_takeover: bool
                  ) -> tuple[list[Table], list[str]]:
-    arguments = {"include": include, "generated": not is_takeover, "takes_index": not is_takeover}
+    arguments = {"include": include, "generated": not is_takeover, "computed": True, "takes_index": not is_takeover}
     try:
         connection.execute(PIN_SETTINGS)
         return (connection.cursor(row_factory=class_row(Table)).execute(LIST_TABLES, arguments).fetchall(),

@@ -12,9 +12,13 @@ from .problems import Problem
 from .session import Session
 from .settings import Relay, Settings
 
-# These two conditions are those of is_copied() and find_best_index() of src/relay/at_source.
+# IS_COPIED and IS_FITTING are the conditions of is_copied() and find_best_index() of src/relay/at_source.
 IS_COPIED = """(attgenerated = ''
     OR attgenerated = 's' AND %(generated)s AND current_setting('server_version_num')::int >= 180000)"""
+
+# From an older source the relay computes a stored generated column, unless the source refuses its expression. That
+# shows only once the source is prepared, so the column must get its masks as if it were sent.
+MAY_BE_SENT = f"({IS_COPIED} OR attgenerated = 's' AND %(generated)s AND %(computed)s)"
 
 IS_FITTING = f"""indisunique AND indisvalid AND indimmediate AND indpred IS NULL AND indkey[:indnkeyatts - 1] <@ ARRAY(
     SELECT attnum FROM pg_attribute WHERE attrelid = indrelid AND attnotnull AND {IS_COPIED})"""
@@ -31,7 +35,7 @@ SELECT n.nspname, c.relname, format('%%I.%%I', n.nspname, c.relname),
         AND p.oid = ANY (c.oid || ARRAY(SELECT relid::oid FROM pg_partition_tree(c.oid)))),
     (SELECT json_agg(json_build_array(attname, coalesce(nullif(typbasetype, 0), t.oid)::bigint) ORDER BY attnum)
         FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
-        WHERE attrelid = c.oid AND attnum > 0 AND {IS_COPIED}),
+        WHERE attrelid = c.oid AND attnum > 0 AND {MAY_BE_SENT}),
     ARRAY(SELECT attname::text
         FROM ({FIND_IDENTITY}) i, unnest(indkey[:indnkeyatts - 1]) WITH ORDINALITY k (number, place)
             JOIN pg_attribute ON attrelid = c.oid AND attnum = number
@@ -89,6 +93,7 @@ def list_source_tables(conninfo: str, relay: Relay, with_leaves: bool) -> list[S
             rows = connection.execute(LIST_TABLES, {
                 "with_leaves": with_leaves, "include": relay.include, "exclude": relay.exclude,
                 "generated": relay.options.get("generated_columns") is not False,
+                "computed": relay.options.get("computed_columns") is not False,
                 "takes_index": all(relay.options.get(key) is not False
                                    for key in ("set_replica_identity", "event_triggers"))})
             return [SourceTable(*row) for row in rows]

@@ -11,6 +11,7 @@ from .steps import format_yaml
 MAX_SHOWN = 5
 
 # The kinds of the rows of kafka.check() about topics that differ from the options, with the hint in place of SQL's
+UNCOMPUTED = "generated columns, unless it computes them"
 OF_TOPICS = {
     "outdated_topic": '"kafka-relay rebuild <pipeline> <table>" gives that to the topic of a table with a key.',
     "unchangeable_topic": None,
@@ -35,13 +36,12 @@ def warn_of_left_out(tables: Iterable[SourceTable]) -> Iterator[Problem]:
             found.setdefault(table.left_out_as, []).append(table.qualified)
             continue
         found.setdefault("unlogged and foreign partitions", []).extend(table.left_out_partitions)
-        found.setdefault("generated columns", []).extend(f"{table.qualified}.{name}"
-                                                         for name in table.generated_columns)
+        found.setdefault(UNCOMPUTED, []).extend(f"{table.qualified}.{name}" for name in table.generated_columns)
     for kind, names in sorted(found.items()):
         if names:
             yield Problem(f"the relay leaves out {kind}: {join_first(names)}", hint=(
-                "Let consumers compute these values, or use ordinary columns at the source."
-                if kind == "generated columns" else "If consumers need these rows, keep them in ordinary tables."))
+                "A column that stays out gives the warning not_sent. Let consumers compute it, or make it ordinary."
+                if kind == UNCOMPUTED else "If consumers need these rows, keep them in ordinary tables."))
 
 
 def warn_of_unreadable(pipeline: str, tables: dict[str, SourceTable], store: str | bool) -> Iterator[Problem]:

@@ -35,6 +35,7 @@
 #include "emit/topics.h"
 #include "emit/trial.h"
 #include "emit/warn.h"
+#include "own_catalog/copy_marks.h"
 #include "protocol/pipeline.h"
 #include "registry/stats.h"
 
@@ -139,7 +140,8 @@ take_relayed(const TkTable *table, const TkTuples *tuples, List *gaps)
 
 		gap->pointer = tk_get_attribute(table, gap->column, tuples->relation, tuples->new, &isnull);
 		gap->is_relayed = true;
-		gap->size = toast_raw_datum_size(gap->pointer);
+		if (TupleDescAttr(RelationGetDescr(tuples->relation), table->attributes[gap->column])->attlen == -1)
+			gap->size = toast_raw_datum_size(gap->pointer);
 	}
 	list_sort(gaps, compare_sizes);
 	return true;
@@ -156,10 +158,31 @@ mark_later_columns(const TkChange *change, const List *gaps)
 	return later;
 }
 
+/* A column that a relay computes may have changed if only some of its inputs are unknown. */
+static bool
+lacks_changed_value(const TkTuples *tuples)
+{
+	List	   *unknown = NIL;
+	ListCell   *lc;
+
+	for (int i = 0; i < tuples->unknown->ncolumns; i++)
+		unknown = lappend_int(unknown, tuples->unknown->columns[i]);
+	foreach(lc, tk_list_copied_generated(RelationGetRelid(tuples->relation)))
+	{
+		const TkGeneratedColumn *column = lfirst(lc);
+		int			known = list_length(list_difference_int(column->inputs, unknown));
+
+		if (list_member_int(unknown, column->number) && known > 0 && known < list_length(column->inputs))
+			return true;
+	}
+	return false;
+}
+
 static bool
 needs_values(const TkTuples *tuples)
 {
-	return tuples->operation == TK_INSERT || tuples->old != NULL || tk_copies_has(RelationGetRelid(tuples->relation));
+	return tuples->operation == TK_INSERT || tuples->old != NULL || tk_copies_has(RelationGetRelid(tuples->relation)) ||
+		(tuples->unknown != NULL && lacks_changed_value(tuples));
 }
 
 static bool
@@ -240,13 +263,13 @@ fill_gaps(const TkTable *table, const TkTuples *tuples, const List *gaps, TkChan
 	foreach(lc, gaps)
 	{
 		Gap		   *gap = (Gap *) lfirst(lc);
-		struct varlena *stored = gap->miss != TK_MISS_NONE ? NULL :
-		gap->is_relayed ? (struct varlena *) DatumGetPointer(gap->pointer) :
-		tk_fetch_toasted(tuples, gap->pointer, &gap->miss);
+		Datum		value = gap->pointer;
 
-		if (stored == NULL)
+		if (gap->miss == TK_MISS_NONE && !gap->is_relayed)
+			value = PointerGetDatum(tk_fetch_toasted(tuples, gap->pointer, &gap->miss));
+		if (gap->miss != TK_MISS_NONE)
 			continue;
-		tk_read_attribute(table, gap->column, PointerGetDatum(stored), &values[gap->column]);
+		tk_read_attribute(table, gap->column, value, &values[gap->column]);
 
 		/* The text of a value can be many times larger than the value. */
 		size += values[gap->column].len;

@@ -30,6 +30,7 @@
 #include "pipelines/gate.h"
 #include "pipelines/supplied.h"
 #include "publishing/sent_table.h"
+#include "relay/formulas.h"
 #include "relay/ranges/applied.h"
 #include "relay/tap/large_values.h"
 #include "relay/tap/later_changes.h"
@@ -100,6 +101,29 @@ sends_unchanged_values(const TkSentTable *sent, Oid copy)
 		(mode == TK_TOAST_FETCH || (mode == TK_TOAST_BY_TOPIC && tk_is_known_as_compacted(sent)));
 }
 
+static const List *
+list_formulas(const TkStreamedTable *table)
+{
+	return table->computed != NULL ? table->computed->formulas : NIL;
+}
+
+/* A column that the relay computes needs its inputs, even if no pipeline sends these. */
+static Bitmapset *
+add_inputs(const TkStreamedTable *table, Bitmapset *needed)
+{
+	const ListCell *lc;
+
+	foreach(lc, list_formulas(table))
+	{
+		const TkFormula *formula = lfirst(lc);
+		const ListCell *input;
+
+		foreach(input, bms_is_member(formula->column, needed) ? formula->inputs : NIL)
+			needed = bms_add_member(needed, lfirst_int(input));
+	}
+	return needed;
+}
+
 static void
 find_needed_columns(TkStreamedTable *table)
 {
@@ -124,6 +148,7 @@ find_needed_columns(TkStreamedTable *table)
 				needed = bms_add_member(needed, Max(get_attnum(table->copy, column->name), 0));
 		}
 	}
+	needed = add_inputs(table, needed);
 	bms_free(table->needed);
 	MemoryContextSwitchTo(TopMemoryContext);
 	table->needed = bms_copy(needed);
@@ -446,6 +471,8 @@ fill_row(void *arg)
 	bool	   *nulls = palloc(columns->natts * sizeof(bool));
 	int			place = TK_VALUES_FIRST;
 	Size		size = 0;
+	Bitmapset  *lacking = bms_copy(change->unknown);
+	const ListCell *lc;
 
 	heap_deform_tuple(change->new, columns, values, nulls);
 	for (int column = -1; (column = bms_next_member(update->read->read_columns, column)) >= 0; place++)
@@ -456,6 +483,14 @@ fill_row(void *arg)
 			continue;
 		values[column - 1] = tk_read_streamed_value(TupleDescAttr(columns, column - 1), text);
 		nulls[column - 1] = false;
+		lacking = bms_del_member(lacking, column);
+	}
+	foreach(lc, list_formulas(change->table))
+	{
+		const TkFormula *formula = lfirst(lc);
+
+		if (bms_is_member(formula->column, lacking) && !bms_overlap_list(lacking, formula->inputs))
+			(void) tk_compute_column(formula, values, nulls);
 	}
 	change->new = heap_form_tuple(columns, values, nulls);
 	return true;

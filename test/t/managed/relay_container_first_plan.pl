@@ -11,10 +11,10 @@ use TransactionalKafka;
 
 my $source = new_source('source');
 
-# From version 18 on a relay copies stored generated columns.
+# From version 18 on a relay copies stored generated columns. Before that it computes none with a power.
 my $storage = $source->pg_version >= 18 ? 'VIRTUAL' : 'STORED';
 query($source, <<'SQL' =~ s/STORED/$storage/r);
-CREATE TABLE users (id int PRIMARY KEY, email text, twice int GENERATED ALWAYS AS (2 * id) STORED);
+CREATE TABLE users (id int PRIMARY KEY, email text, twice int GENERATED ALWAYS AS (2 ^ id) STORED);
 CREATE TABLE api_keys (id int PRIMARY KEY);
 CREATE TABLE events (id int PRIMARY KEY) PARTITION BY RANGE (id);
 CREATE UNLOGGED TABLE events_rest PARTITION OF events DEFAULT;
@@ -70,7 +70,7 @@ sub list_messages { return [ $_[0] =~ /^(?:WARNING|ERROR): +(.*)/mg ]; }
 
 my $plan = plan_with();
 is_deeply(list_messages($plan), [ map { "the relay leaves out $_" } split /\n/, <<'END' ], 'a plan names what is left out');
-generated columns: public.users.twice
+generated columns, unless it computes them: public.users.twice
 materialized views: public.sums
 unlogged and foreign partitions: public.events_rest
 unlogged tables: public.cache_11, public.cache_12, public.cache_13, public.cache_14, public.cache_15 and 25 more

@@ -36,7 +36,7 @@ query($source, join ";\n", 'CREATE ROLE reader LOGIN REPLICATION; CREATE SCHEMA 
 	q(ALTER TABLE crm.users ADD derived text GENERATED ALWAYS AS (CASE WHEN id > 0 THEN 'value' END) STORED),
 	'CREATE UNLOGGED TABLE cache (id int PRIMARY KEY)',
 	map { "INSERT INTO $_ (id) VALUES (1)" } grep { !/_part$/ } sort keys %columns);
-push @{ $columns{'crm.users'} }, 'derived' if $source->pg_version >= 18;
+push @{ $columns{'crm.users'} }, 'derived';
 
 sub make_rules { return [ map { { pattern => $_->[0], mask => $_->[1] } } @_ ]; }
 

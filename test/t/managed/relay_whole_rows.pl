@@ -66,13 +66,16 @@ CREATE TABLE many (tenant text, id int, views int, body text, PRIMARY KEY (tenan
 CREATE TABLE notes (id int PRIMARY KEY, views int, body note);
 ALTER TABLE many ALTER body SET STORAGE EXTERNAL;
 ALTER TABLE notes ALTER body SET STORAGE EXTERNAL;
+CREATE TABLE sized (id int PRIMARY KEY, views int, secret text, body int GENERATED ALWAYS AS (length(secret) * views) STORED);
+ALTER TABLE sized ALTER secret SET STORAGE EXTERNAL;
+INSERT INTO sized VALUES (1, 1, @{[ large('a') ]});
 CREATE TABLE jobs (id int PRIMARY KEY, views int, body jsonb);
 ALTER TABLE jobs ALTER body SET STORAGE EXTERNAL;
 INSERT INTO jobs VALUES (1, 0, to_jsonb(@{[ large('a') ]}));
 INSERT INTO notes VALUES (1, 0, ('calm', @{[ large('a') ]}));
 SQL
 create_relay($relay, 'whole', $source);
-create_pipeline($relay, 'whole', tables => [qw(docs filtered omitted renamed many notes jobs)], options => { snapshot => 'none' });
+create_pipeline($relay, 'whole', tables => [qw(docs filtered omitted renamed many notes jobs sized)], options => { snapshot => 'none' });
 query($relay, "SELECT kafka.set_table('whole', $_)")
   foreach q('filtered', '{"where": "id > 0"}'), q('omitted', '{"mask": {"body": "omit"}}'),
   q('renamed', '{"mask": {"secret": "omit"}}');
@@ -122,6 +125,9 @@ like(count_reads('many'), qr/^[2-9]$/, '... by a few reads');
 run_before_reads('UPDATE notes SET views = 1', "ALTER TYPE mood RENAME VALUE 'calm' TO 'glad'");
 is(join(' ', map { $_->{op} . ':' . (ref $_->{after}{body} ? $_->{after}{body}{mood} : '?') } map { value($_) } consume('whole.public.notes')),
 	'u:? r:glad', 'a value that the copy can\'t take yet comes with the whole row');
+
+run_before_reads('UPDATE sized SET views = 0', 'UPDATE sized SET views = 2');
+like(list_new('whole', 'sized'), qr/^u1:0(\[.*\])? u1:10000$/, 'a generated column is computed with the value that was read');
 
 run_before_reads('UPDATE jobs SET views = 1', 'DELETE FROM jobs');
 is(list_new('whole', 'jobs'), 'u1:"__debezium_unavailable_value" d1:', 'the placeholder of a json column is a JSON string');
