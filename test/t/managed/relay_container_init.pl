@@ -15,6 +15,9 @@ my $password = q(not_to_be_shown: \a 'b' #c@/);
 
 # From version 18 on a relay copies stored generated columns. Before that it computes neither of those below.
 my $storage = $source->pg_version >= 18 ? 'VIRTUAL' : 'STORED';
+
+# A first plan can't tell that yet, and so counts a stored generated column as sent.
+my $may_be_sent = $storage eq 'STORED' ? ', search_token' : '';
 query($source, <<"SQL" . <<'SQL' =~ s/STORED/$storage/r);
 CREATE ROLE visitor LOGIN PASSWORD 'not_to_be_shown';
 CREATE ROLE relay LOGIN REPLICATION PASSWORD @{[ quote($password) ]};
@@ -80,10 +83,7 @@ subtest 'init needs no right, reads no table, and writes nothing' => sub {
 	  foreach qr/replica identity.*\n.*\n#   public.late\n#   public.log\n\n/, qr/public.cache: it is unlogged/,
 	  qr/public.totals: it is a materialized view/, qr/public.users: perhaps without its generated columns search_token/,
 	  qr/are keys.*\n +# - \{pattern: 'public\\.sessions\\.token', mask: hash\}/, qr/# - .*users\\.email', mask: hash/;
-
-	# A stored generated column may be sent, so its name can get a rule.
-	my $omitted = $storage eq 'STORED' ? 7 : 6;
-	like($log, qr/6 can be sent, 2 lack a replica identity, 2 are left out.*$omitted omitted; 1 in keys.*guesses/s,
+	like($log, qr/6 can be sent, 2 lack a replica identity, 2 are left out.*6 omitted; 1 in keys.*guesses/s,
 		'the summary has the counts');
 };
 
@@ -170,7 +170,7 @@ subtest 'the file starts as it is' => sub {
 	like($container->run_script([ 'validate', @stage ]), qr/^0: relay.yaml is valid/, 'validate');
 	like(validate($file =~ s/^ *\K# (?=- \{|[\w.]+: [^\$]|\S+: \$\{)//mgr), qr/^0: .*is valid/s, 'with all proposals');
 	$source->safe_psql('postgres', ($container->run_apart([ qw(prepare relay), @stage ]))[1]);
-	like($container->run_script([ 'plan', @stage ]), qr/^0: .*in clear: id, email, has_token\n +omitted: password\n/s,
+	like($container->run_script([ 'plan', @stage ]), qr/^0: .*in clear: id, email, has_token$may_be_sent\n +omitted: password\n/s,
 		'plan');
 	$container->start;
 	$container->health_becomes(qr/^0: healthy/, 'the container is healthy');
