@@ -31,6 +31,17 @@ typedef struct TkEventRank
 	uint64_t	place;			/* its partition, block and offset */
 } TkEventRank;
 
+/* Returns a number below, equal to or above 0, as for qsort(). */
+static inline int
+tk_compare_event_ranks(const TkEventRank *a, const TkEventRank *b)
+{
+	if (a->value != b->value)
+		return a->value < b->value ? -1 : 1;
+	if (a->xid != b->xid)
+		return a->xid < b->xid ? -1 : 1;
+	return (a->place > b->place) - (a->place < b->place);
+}
+
 /* How far the existing events of an outbox have been sent: see snapshot/events.c */
 typedef struct TkEventCursor
 {
@@ -43,7 +54,8 @@ typedef struct TkEventCursor
 typedef struct TkCopied
 {
 	int64_t		number;			/* the tables with lower numbers are done; 0: none was ever copied … */
-	int64_t		block;			/* … and of this one the blocks before; or so many events, if the next field is set */
+	int64_t		block;			/* … and of this one the blocks before; or so many events, if the next field is
+								 * set */
 	TkEventCursor events;
 } TkCopied;
 

@@ -20,6 +20,7 @@
 #include "decode/compression.h"
 #include "decode/copies.h"
 #include "decode/invalid_bytes.h"
+#include "decode/kept_events.h"
 #include "decode/key.h"
 #include "decode/key_holders.h"
 #include "decode/masks.h"
@@ -168,7 +169,9 @@ emit_contested_event(const TkTuples *tuples, const TkTable *table, const TkChang
 		if (tk_records_lack(change, i))
 			return;
 	}
+	tk_begin_kept_event(table->relid);
 	mask_and_emit(tuples, change);
+	tk_end_kept_event(tuples);
 	tk_note_sent_event(table, tuples);
 }
 

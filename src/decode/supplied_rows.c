@@ -38,6 +38,18 @@ tk_is_supply_of_others(const TkPassedHead *head, StringInfoData rest)
 	return supply.pipeline_id != tk_pipeline->definition->pipeline_id;
 }
 
+/* Returns the next row.  In a snapshot of an outbox it comes after a NULL row and its rank. */
+static HeapTuple
+read_row(StringInfo rest, TkEventRank *rank)
+{
+	HeapTuple	row = tk_copy_passed_row(rest);
+
+	if (row != NULL)
+		return row;
+	pq_copymsgbytes(rest, (char *) rank, sizeof(TkEventRank));
+	return tk_copy_passed_row(rest);
+}
+
 /* Sends the remaining rows of the message, and returns their number.  "row" has the fields that they share. */
 static int
 send_rows(TkTuples row, StringInfo rest)
@@ -53,7 +65,7 @@ send_rows(TkTuples row, StringInfo rest)
 		while (n < BATCH_ROWS && rest->cursor < rest->len)
 		{
 			row.id.number++;
-			row.new = tk_copy_passed_row(rest);
+			row.new = read_row(rest, &row.rank);
 			row.unknown = tk_find_passed_note(row.new);
 			batch[n++] = row;
 		}

@@ -11,6 +11,7 @@
 #include "utils/rel.h"
 
 #include "base/change_id.h"
+#include "base/checkpoint_data.h"
 #include "decode/relation.h"
 #include "slots/relay_writes.h"
 
@@ -26,6 +27,7 @@ typedef struct TkTuples
 	bool		may_move;		/* TimescaleDB may only be moving the row: see compression.h */
 	bool		is_supplied;	/* an existing row that comes through the WAL: see supplied_rows.h */
 	AttrNumber	unique_column;	/* of such a row, as in TkSupplyHead */
+	TkEventRank rank;			/* of such a row of an outbox; zero if the relay has given it none */
 	XLogRecPtr	lsn;			/* the position that its records name */
 	HeapTuple	old;			/* NULL: the WAL has none */
 	HeapTuple	new;			/* NULL: a DELETE */

@@ -65,6 +65,13 @@ extern char *tk_propose_storing(Oid relid);
 /* Fills in the progress of the pipeline's snapshot of the table.  Returns false if the table isn't supplied. */
 extern bool tk_find_supply(int32 pipeline_id, Oid relid, TkSupply *supply);
 
+/* Has a reader at this position got all rows of that snapshot? */
+static inline bool
+tk_has_passed_supply(const TkSupply *supply, XLogRecPtr position)
+{
+	return !XLogRecPtrIsInvalid(supply->ended_at) && position >= supply->ended_at;
+}
+
 /* A snapshot of the table begins, so the relay must begin with the first range. */
 extern void tk_reset_supply(int32 pipeline_id, Oid relid);
 

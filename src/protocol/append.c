@@ -90,6 +90,7 @@ static int	out_capacity;
 
 static int	since_poll;
 static int	nsuspects;
+static void (*review_kept) (void);	/* NULL: the gathered records may be sent */
 
 /* ----------------------------------------------------------------
  * The checkpoint
@@ -118,6 +119,7 @@ tk_append_init(uint64_t new_instance, int64_t checkpoint_id, int attempt, uint64
 	checkpoint.start_lsn = start_lsn;
 	checkpoint.end_lsn = start_lsn;
 	at_boundary = false;
+	review_kept = NULL;
 
 	tk_buffer_reset(&buffer, BUFFER_KEEP);
 	nrecords = ntopics = nheaders = nsuspects = since_poll = 0;
@@ -275,6 +277,81 @@ int
 tk_append_suspects(void)
 {
 	return nsuspects;
+}
+
+/* ----------------------------------------------------------------
+ * Records are kept, and get another order
+ * ----------------------------------------------------------------
+ */
+
+void
+tk_keep_gathered(void (*review) (void))
+{
+	review_kept = review;
+}
+
+bool
+tk_is_keeping_gathered(void)
+{
+	return review_kept != NULL;
+}
+
+int
+tk_count_gathered(void)
+{
+	return nrecords;
+}
+
+void
+tk_renumber_header(int index, const char *name, uint64_t number)
+{
+	GatheredHeader *its = headers + records[index].first_header;
+	char		digits[24];
+
+	for (int i = 0; i < records[index].nheaders; i++)
+	{
+		if (its[i].name == NULL || strcmp(its[i].name, name) != 0)
+			continue;
+		its[i].value.at = buffer.len;
+		its[i].value.len = (size_t) snprintf(digits, sizeof(digits), "%llu", (unsigned long long) number);
+		tk_buffer_string(&buffer, digits);
+		return;
+	}
+}
+
+/* No kept record is sent, so is_sent can mark the moved ones meanwhile.  Their copies wait after the last record. */
+void
+tk_move_gathered(int first, const int *indexes, int n)
+{
+	int			total = nrecords;
+	int			to = total;
+
+	if (record_capacity < total + n)
+	{
+		record_capacity = total + n;
+		records = tk_reallocate(records, record_capacity * sizeof(Gathered));
+	}
+	for (int i = 0; i < n; i++)
+	{
+		records[total + i] = records[indexes[i]];
+		records[indexes[i]].is_sent = true;
+	}
+	for (int i = total - 1; i >= first; i--)
+	{
+		if (!records[i].is_sent)
+			records[--to] = records[i];
+	}
+	memcpy(records + first, records + total, n * sizeof(Gathered));
+
+	/* The chains are made anew. */
+	for (int i = 0; i < total; i++)
+		records[i].to->last_gathered = NO_RECORD;
+	nrecords = ntopics = 0;
+	while (nrecords < total)
+	{
+		nrecords++;
+		chain_last_record();
+	}
 }
 
 /* ----------------------------------------------------------------
@@ -544,7 +621,9 @@ tk_send_gathered(bool keep_last)
 	int			sent = 0;
 	int			end = 0;
 
-	if (n <= 0)
+	if (review_kept != NULL)
+		review_kept();
+	if (n <= 0 || review_kept != NULL)
 		return false;
 	if (checkpoint.state == TK_CHECKPOINT_OPEN)
 		tk_stats_progress(&checkpoint);

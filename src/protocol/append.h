@@ -91,6 +91,22 @@ extern bool tk_is_too_much(void);
  */
 extern bool tk_send_gathered(bool keep_last);
 
+/*
+ * From now on no gathered record is sent, and so the open checkpoint stays open.  Before each attempt to send, "review"
+ * is called, which may end that.  NULL ends it.
+ */
+extern void tk_keep_gathered(void (*review) (void));
+extern bool tk_is_keeping_gathered(void);
+
+/* Returns the number of gathered records.  While they are kept, that is the index of the next one. */
+extern int	tk_count_gathered(void);
+
+/* Gives a kept record's header with this static name another number, if the record has that header. */
+extern void tk_renumber_header(int index, const char *name, uint64_t number);
+
+/* Moves the n kept records with these indexes, none below "first", to that place.  The others follow in their order. */
+extern void tk_move_gathered(int first, const int *indexes, int n);
+
 /* Gives the producer a record for partition 0 that is no part of a checkpoint's data. */
 extern void tk_send_own_record(TkProducer *producer, TkProducerTopic *topic, const char *key, size_t key_len,
 							   const char *value, size_t value_len);

@@ -114,6 +114,8 @@ checkpoint_due(bool dry, bool wanted)
 	TkCheckpointPolicy policy = current_policy();
 
 	loop.uncovered = false;
+	if (tk_is_keeping_gathered())
+		return false;
 	if (!tk_checkpoint_due(tk_current_checkpoint, &policy, tk_closing->last_triggered_us, tk_now_us(),
 						   dry ? TK_DRY : loop.reading_us, wanted, tk_closing_is_full()))
 		return false;
@@ -178,7 +180,7 @@ sleep_ms(uint64_t limit, TkWaitKind *awaited)
 	}
 
 	/* With as many checkpoints on their way as may be, the next one waits until one ends. */
-	if (!tk_closing_is_full())
+	if (!tk_closing_is_full() && !tk_is_keeping_gathered())
 	{
 		TkCheckpointPolicy policy = current_policy();
 		int64_t		delay = tk_checkpoint_delay(tk_current_checkpoint, &policy, tk_closing->last_triggered_us, tk_now_us());

@@ -108,6 +108,7 @@ init_entry(TkPipelineEntry *entry)
 	pg_atomic_init_u32(&entry->settled_key, 0);
 	pg_atomic_init_u32(&entry->table_changes, 0);
 	pg_atomic_init_u32(&entry->owes_rows, 0);
+	pg_atomic_init_u64(&entry->kept_until_us, 0);
 	pg_atomic_init_u32(&entry->withdrawals, 0);
 	pg_atomic_init_u32(&entry->steps, 0);
 	pg_atomic_init_u32(&entry->copied_table, 0);

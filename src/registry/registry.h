@@ -292,6 +292,7 @@ typedef struct TkPipelineEntry
 	pg_atomic_uint32 settled_key;	/* all messages that were signed by an older key are processed */
 	pg_atomic_uint32 table_changes; /* counts the commits that may have changed its tables; see table_changes.h */
 	pg_atomic_uint32 owes_rows; /* a snapshot is asked for or under way */
+	pg_atomic_uint64 kept_until_us; /* until then its checkpoint awaits an outbox's rows (decode/kept_events.c) */
 	pg_atomic_uint32 withdrawals;	/* counts the warnings that have gone without their repair */
 	pg_atomic_uint32 steps;		/* changes as long as its worker gets on, as with each answer of Kafka */
 

@@ -16,7 +16,6 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
-#include "emit/topics.h"
 #include "own_catalog/relay_copies.h"
 #include "records/envelope/outbox_layout.h"
 #include "snapshot/event_order.h"
@@ -82,9 +81,8 @@ find_sequence_key(Relation root, Relation leaf)
 
 /* Returns the column of the option "timestamp", or NULL. */
 static const char *
-find_timestamp(Relation root)
+find_timestamp(Relation root, const TkTableEntry *entry)
 {
-	const TkTableEntry *entry = tk_table_entry(RelationGetRelid(root));
 	const char *name = entry != NULL && entry->layout != NULL ? entry->layout->parts[TK_OUTBOX_TIMESTAMP].column : NULL;
 
 	name = name != NULL ? tk_from_utf8(name) : NULL;
@@ -111,7 +109,7 @@ find_copied_key(Relation root, Relation leaf)
 }
 
 AttrNumber
-tk_choose_order_column(Oid outbox, Relation leaf)
+tk_choose_order_column(Oid outbox, const TkTableEntry *entry, Relation leaf)
 {
 	Relation	root = RelationIdGetRelation(outbox);
 	const char *name;
@@ -120,7 +118,7 @@ tk_choose_order_column(Oid outbox, Relation leaf)
 		return InvalidAttrNumber;
 	name = find_sequence_key(root, leaf);
 	if (name == NULL)
-		name = find_timestamp(root);
+		name = find_timestamp(root, entry);
 	if (name == NULL)
 		name = find_copied_key(root, leaf);
 	RelationClose(root);
@@ -150,15 +148,17 @@ read_value(HeapTuple row, TupleDesc descriptor, AttrNumber column)
 					 size == sizeof(int32) ? DatumGetInt32(value) : DatumGetInt64(value)) ^ SIGN_BIT;
 }
 
-/* The xmin gets its epoch from the set's end, which is stored with the snapshot.  One more epoch keeps it positive. */
+/* The xmin gets its epoch from "xmax".  One more epoch keeps it positive. */
 TkEventRank
-tk_rank_event(HeapTuple row, Relation leaf, AttrNumber column, const TkSnapshotSet *set)
+tk_rank_event(HeapTuple row, Relation leaf, AttrNumber column, uint64 xmax)
 {
 	TransactionId xmin = HeapTupleHeaderGetRawXmin(row->t_data);
 	TkEventRank rank = {.xid = xmin};
 
 	if (TransactionIdIsNormal(xmin))
-		rank.xid = EPOCH + set->xmax - (uint32) ((uint32) set->xmax - xmin);
+		rank.xid = EPOCH + xmax - (uint32) ((uint32) xmax - xmin);
+	rank.place = (uint64) ItemPointerGetBlockNumberNoCheck(&row->t_self) << TK_RANK_BLOCK_SHIFT |
+		ItemPointerGetOffsetNumberNoCheck(&row->t_self);
 	if (column != InvalidAttrNumber)
 		rank.value = read_value(row, RelationGetDescr(leaf), column);
 	return rank;

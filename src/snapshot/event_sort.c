@@ -44,16 +44,6 @@ struct TkEventSort
 	binaryheap *runs;			/* of Run; those that have ranks left */
 };
 
-int
-tk_compare_event_ranks(const TkEventRank *a, const TkEventRank *b)
-{
-	if (a->value != b->value)
-		return a->value < b->value ? -1 : 1;
-	if (a->xid != b->xid)
-		return a->xid < b->xid ? -1 : 1;
-	return (a->place > b->place) - (a->place < b->place);
-}
-
 #define ST_SORT sort_ranks
 #define ST_ELEMENT_TYPE TkEventRank
 #define ST_COMPARE(a, b) tk_compare_event_ranks(a, b)

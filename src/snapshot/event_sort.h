@@ -11,9 +11,6 @@
 
 typedef struct TkEventSort TkEventSort;
 
-/* Returns a number below, equal to or above 0, as for qsort(). */
-extern int	tk_compare_event_ranks(const TkEventRank *a, const TkEventRank *b);
-
 /* A sort outlasts transactions.  It takes its memory from this context, and must be ended before that is deleted. */
 extern TkEventSort *tk_begin_event_sort(MemoryContext context);
 extern void tk_end_event_sort(TkEventSort *sort);

@@ -20,6 +20,7 @@
 
 #include "decode/compression.h"
 #include "decode/wal_source.h"
+#include "emit/topics.h"
 #include "own_catalog/oids.h"
 #include "own_catalog/relay_copies.h"
 #include "pipelines/snapshot_rules.h"
@@ -33,10 +34,8 @@
 #include "snapshot/xids.h"
 #include "tables/leaves.h"
 
-/* A rank's place has 16 bits for the partition, 32 for the block and 16 for the offset. */
+/* So many fit into a rank's place. */
 #define PARTITIONS_MAX 0x10000
-#define PARTITION_SHIFT 48
-#define BLOCK_SHIFT 16
 
 /* The first pass counts as this part of the work. */
 #define SORTING_SHARE 0.1
@@ -187,7 +186,7 @@ begin_turn(const List *parts, Relation rel)
 	else
 	{
 		copied.events.last = ((const TkCopiedTable *) llast(parts))->number;
-		copied.events.column = tk_choose_order_column(first->outbox, rel);
+		copied.events.column = tk_choose_order_column(first->outbox, tk_table_entry(first->outbox), rel);
 		tk_append_copied(&copied, InvalidXLogRecPtr);
 	}
 	turn.context = AllocSetContextCreate(tk_pipeline->context, "transactional_kafka events", ALLOCSET_DEFAULT_SIZES);
@@ -317,9 +316,8 @@ rank_row(HeapTuple row, void *arg)
 
 	if (!tk_is_copied_row(row, &block->copied))
 		return false;
-	rank = tk_rank_event(row, block->rel, block->column, &table->set);
-	rank.place = (PARTITIONS_MAX - 1 - (turn.cursor.last - table->number)) << PARTITION_SHIFT |
-		(uint64) ItemPointerGetBlockNumber(&row->t_self) << BLOCK_SHIFT | ItemPointerGetOffsetNumber(&row->t_self);
+	rank = tk_rank_event(row, block->rel, block->column, table->set.xmax);
+	rank.place |= (PARTITIONS_MAX - 1 - (turn.cursor.last - table->number)) << TK_RANK_PARTITION_SHIFT;
 	if (tk_compare_event_ranks(&rank, &turn.cursor.rank) > 0)
 		block->ranks[block->n++] = rank;
 	return false;
@@ -399,7 +397,7 @@ send_block(const TkChunk *chunk, int64 number, Relation rel)
 	TransactionId xmins[MaxHeapTuplesPerPage + 1] = {0};
 	TkCopied	copied = tk_current_checkpoint->copied;
 	const TkEventRank *next = tk_peek_event_sort(turn.sort);
-	uint64		block = next->place >> BLOCK_SHIFT;
+	uint64		block = next->place >> TK_RANK_BLOCK_SHIFT;
 
 	do
 	{
@@ -408,7 +406,7 @@ send_block(const TkChunk *chunk, int64 number, Relation rel)
 		copied.block++;
 		tk_advance_event_sort(turn.sort);
 		next = tk_peek_event_sort(turn.sort);
-	} while (next != NULL && next->place >> BLOCK_SHIFT == block && next->place > turn.cursor.rank.place);
+	} while (next != NULL && next->place >> TK_RANK_BLOCK_SHIFT == block && next->place > turn.cursor.rank.place);
 
 	/* VACUUM may have truncated the table since the first pass. */
 	if (rel != NULL && (BlockNumber) block < turn.parts[number - turn.first].blocks)
@@ -427,7 +425,8 @@ send_events(TkChunk *chunk, TkEventsStep *step)
 	tk_begin_positions((int64) turn.cursor.last, chunk->position);
 	while ((next = tk_peek_event_sort(turn.sort)) != NULL && !chunk->over && opened < TK_CHUNK_TABLES)
 	{
-		int64		number = (int64) (turn.cursor.last - (PARTITIONS_MAX - 1 - (next->place >> PARTITION_SHIFT)));
+		uint64		partition = next->place >> TK_RANK_PARTITION_SHIFT;
+		int64		number = (int64) (turn.cursor.last - (PARTITIONS_MAX - 1 - partition));
 		Relation	rel = open_part(number, step, &result);
 
 		if (result != TK_CHUNK_OK)

@@ -11,6 +11,9 @@
  * 3 no checkpoint ends during a lead.  So a crash leaves none of the events in Kafka, and the next start leads again.
  *
  * The changes of all other tables wait too, so a lead has limits.  At a limit the snapshot goes on beside the stream.
+ *
+ * A relay brings its copies' rows through the WAL, so a reader that stands still would never get them.  There the
+ * reader goes on during a lead, and its records are kept back (../decode/kept_events.c).  This file ends that lead too.
  */
 #include "postgres.h"
 
@@ -19,10 +22,12 @@
 #include "base/clock.h"
 #include "base/failpoint.h"
 #include "decode/copies.h"
+#include "decode/kept_events.h"
 #include "decode/sent_events.h"
 #include "decode/wal_source.h"
 #include "own_catalog/oids.h"
 #include "own_catalog/relay_copies.h"
+#include "pipelines/supplied.h"
 #include "protocol/closing.h"
 #include "protocol/control.h"
 #include "protocol/pipeline.h"
@@ -33,14 +38,18 @@
 #include "snapshot/scan.h"
 #include "snapshot/scheduler.h"
 
-/* The longest lead, and the longest wait for a session's lock during a lead */
-#define LEAD_MS TK_PAUSE(30000)
+/* The longest wait for a session's lock during a lead */
 #define LOCK_PATIENCE_MS TK_PAUSE(2000)
 
 /* A lead doesn't wait in vain for a table that has more than 1 GB left. */
 #define LEAD_BLOCKS (1024 * 1024 * 1024 / BLCKSZ)
 
 #define RETRY_MS 20
+
+/* A relay's lead asks the catalog so often whether the existing events have come. */
+#define RELAY_POLL_MS 50
+
+#define TOO_LONG "a snapshot takes too long"
 
 typedef struct Lead
 {
@@ -54,10 +63,7 @@ typedef struct Lead
 static Lead lead;
 static List *former_outboxes = NIL; /* the set of outboxes that have had their lead in this process */
 
-/*
- * Once events were sent, a lead comes too late.  A relay brings its copies' rows through the WAL, so a reader that
- * stands still would never get them.
- */
+/* Once events were sent, a lead comes too late. */
 static bool
 needs_lead(Oid relid)
 {
@@ -77,7 +83,54 @@ begin_lead(void)
 	former_outboxes = tk_make_oid_set(list_concat(former_outboxes, outboxes));
 	tk_transaction_commit();
 	MemoryContextSwitchTo(tk_pipeline->context);
-	lead.ends_us = tk_deadline_in(Min(LEAD_MS, tk_pipeline->transaction_timeout / 4));
+	lead.ends_us = tk_find_lead_deadline();
+}
+
+/* Needs a transaction. */
+static void
+log_early_end(const List *outboxes, const char *reason)
+{
+	const ListCell *lc;
+
+	foreach(lc, outboxes)
+		ereport(LOG,
+				(errmsg("pipeline \"%s\" may send new events of outbox %s before existing ones: %s",
+						NameStr(tk_pipeline->entry->name), tk_qualified_name(lfirst_oid(lc)), reason)));
+}
+
+/* Is it a relay's copy whose existing events are still to come?  Supplied rows can be complete before their turn. */
+static bool
+awaits_relay(Oid relid)
+{
+	const TkCopiedTable *table = tk_copies_find(relid);
+	TkSupply	supply;
+
+	if (!tk_may_keep_events_for(relid) || !tk_is_relay_copy(relid))
+		return false;
+	if (table == NULL || !tk_find_supply(tk_pipeline->definition->pipeline_id, relid, &supply))
+		return true;
+	return !supply.is_refused && !tk_has_passed_supply(&supply, tk_wal_position());
+}
+
+/* Ends a relay's lead when no outbox awaits its existing events any more, or at a limit. */
+static void
+review_relay_lead(void)
+{
+	static int64 due_us = 0;
+	TkKeptEvents state = tk_review_kept_events();
+	List	   *awaited;
+
+	if (state == TK_KEPT_WAITING && tk_now_us() < due_us)
+		return;
+	tk_transaction_begin();
+	awaited = tk_filter_oids(tk_list_outboxes(), awaits_relay);
+	if (state != TK_KEPT_WAITING)
+		log_early_end(awaited, state == TK_KEPT_TOO_LONG ? TOO_LONG : "too many records are waiting");
+	if (state != TK_KEPT_WAITING || awaited == NIL)
+		tk_end_kept_events(awaited);
+	tk_transaction_commit();
+	MemoryContextSwitchTo(tk_pipeline->context);
+	due_us = tk_deadline_in(RELAY_POLL_MS);
 }
 
 bool
@@ -85,6 +138,8 @@ tk_has_lead(void)
 {
 	static int64 known_lists = 0;
 
+	if (unlikely(tk_has_kept_events()))
+		review_relay_lead();
 	if (likely(lead.outboxes == NIL && known_lists == tk_copies_count_lists()))
 		return false;
 	if (!tk_wal_has_reached_start() || tk_is_held())
@@ -99,13 +154,8 @@ tk_has_lead(void)
 static void
 end_lead(const char *reason)
 {
-	ListCell   *lc;
-
 	tk_transaction_begin();
-	foreach(lc, tk_filter_oids(lead.outboxes, tk_copies_has_unread))
-		ereport(LOG,
-				(errmsg("pipeline \"%s\" may send new events of outbox %s before existing ones: %s",
-						NameStr(tk_pipeline->entry->name), tk_qualified_name(lfirst_oid(lc)), reason)));
+	log_early_end(tk_filter_oids(lead.outboxes, tk_copies_has_unread), reason);
 	tk_transaction_commit();
 	MemoryContextSwitchTo(tk_pipeline->context);
 	list_free(lead.outboxes);
@@ -144,7 +194,7 @@ find_end(TkCopyWait wait)
 		return "a session holds a lock";
 	if (wait == TK_COPY_WAITS_STANDBY)
 		return "too much WAL is waiting";
-	return tk_ms_until(lead.ends_us) == 0 || is_too_much_left() ? "a snapshot takes too long" : NULL;
+	return tk_ms_until(lead.ends_us) == 0 || is_too_much_left() ? TOO_LONG : NULL;
 }
 
 /* Begins the snapshots or reads a chunk.  Otherwise returns false, with the cause and the time for another try. */

@@ -257,7 +257,7 @@ follow_supply(TkCopiedTable *table, long *timeout)
 	supply = read_supply(table);
 	if (!table->is_supplied || (supply.is_refused && tk_snapshot_cancel(table)))
 		return true;
-	if (table->last_row == 0 || (!XLogRecPtrIsInvalid(supply.ended_at) && tk_wal_position() >= supply.ended_at))
+	if (table->last_row == 0 || tk_has_passed_supply(&supply, tk_wal_position()))
 	{
 		leave_table(table, tk_wal_position(), false);
 		return true;

@@ -13,10 +13,12 @@
 #include "base/failpoint.h"
 #include "base/pg_compat.h"
 #include "decode/announced.h"
+#include "decode/kept_events.h"
 #include "decode/wal_source.h"
 #include "emit/waiting.h"
 #include "own_catalog/oids.h"
 #include "own_catalog/relatives.h"
+#include "own_catalog/relay_copies.h"
 #include "pipelines/definitions.h"
 #include "protocol/closing.h"
 #include "protocol/control.h"
@@ -169,6 +171,7 @@ load_tables(void)
 	pg_atomic_write_u32(&tk_pipeline->entry->owes_rows, snapshots != NIL || awaited != NIL ||
 						tk_published_leaves_among(d, tk_list_leaves_without_topic(d)) != NIL);
 	tk_copies_set(tables);
+	tk_allow_kept_events(tk_has_relay());
 	foreach(lc, awaited)
 		tk_copies_await(lfirst_oid(lc));
 	tk_note_waiting_snapshots(snapshots);

@@ -14,6 +14,8 @@
 -- the place that the last such read has returned.  A place holds only for the table's "file", if the request names one.
 -- "Unsound indexes" and "Snapshots by blocks" in ../README say who asks for blocks.
 --
+-- "ages" asks for each row of a range to be followed by its xmin and ctid, by which an outbox's events are sorted.
+--
 -- To plan a query, PostgreSQL evaluates functions in the table's indexes, constraints and statistics.  CREATE INDEX
 -- doesn't wait for a reader's lock, so no check of the catalog excludes such functions.  They can undo SET ROLE, but
 -- they can't leave a SECURITY DEFINER function.  So the query runs in such a function of the table's owner.  That
@@ -246,7 +248,8 @@ LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	columns text := (SELECT string_agg(format('t.%I', attname), ', ' ORDER BY attnum) FROM pg_attribute
 		WHERE attrelid = relid AND attnum > 0 AND NOT attisdropped AND kafka_relay_NAME.is_copied(attgenerated));
-	scan text := format('SELECT %s FROM ONLY %s t WHERE (true OR array_eq(ARRAY[t.*], $1))', columns, relid::regclass);
+	scan text := format('SELECT %s %s FROM ONLY %s t WHERE (true OR array_eq(ARRAY[t.*], $1))', columns,
+		CASE WHEN request ? 'ages' THEN ', concat(t.xmin, '' '', t.ctid) AS ctid' END, relid::regclass);
 	size integer := request ->> 'limit';
 	is_checked boolean := EXISTS (SELECT FROM kafka_relay_NAME.list_collations(relid, request -> 'key'));
 	refusal text := format('kafka_relay_NAME.refuse_index(%s)', relid);
@@ -331,7 +334,7 @@ BEGIN
 	IF request ? 'rows' THEN
 		RETURN format('SELECT %s %s FROM %s LIMIT %L',
 			(SELECT string_agg(term, ', ' ORDER BY number) FROM kafka_relay_NAME.list_read_columns(relid)),
-			CASE WHEN request ? 'keys' THEN ', a.*' END, selection, size);
+			CASE WHEN request ? 'keys' THEN ', a.*' WHEN request ? 'ages' THEN ', t.ctid' END, selection, size);
 	END IF;
 	RETURN format('SELECT count(*), sum(octet_length(r)), array_agg(k), array_agg(hashtextextended(r COLLATE "C", 0)) '
 		'FROM (SELECT ARRAY[%s], %s FROM %s LIMIT %L OFFSET 0) s (k, r)', array_to_string(key, ', '),
@@ -474,6 +477,8 @@ DECLARE
 	key jsonb := kafka_relay_NAME.find_range_key(relid, preferred);
 	obstacle text := kafka_relay_NAME.find_read_obstacle(relid, key);
 	reader text := CASE WHEN obstacle IS NULL THEN kafka_relay_NAME.lend_reader(relid) END;
+	is_heap boolean := EXISTS (SELECT FROM pg_class c JOIN pg_am m ON m.oid = c.relam
+		WHERE c.oid = relid AND amname = 'heap');
 	files text;
 	reason text;
 	hint text;
@@ -494,9 +499,8 @@ BEGIN
 	RETURN jsonb_strip_nulls(jsonb_build_object('key', CASE WHEN reader IS NOT NULL THEN key END, 'reader', reader,
 		'server', kafka_relay_NAME.name_server(), 'index_files', files, 'unsound', reason, 'hint', hint,
 		'horizon', pg_current_xact_id(), 'encoding', getdatabaseencoding(), 'has_bounds', true,
-		'obstacle', obstacle,
-		'file', CASE WHEN (kafka_relay_NAME.find_membership(relid)).kind = 'all' AND EXISTS (
-				SELECT FROM pg_class c JOIN pg_am m ON m.oid = c.relam WHERE c.oid = relid AND amname = 'heap')
+		'obstacle', obstacle, 'has_ages', nullif(is_heap, false),
+		'file', CASE WHEN (kafka_relay_NAME.find_membership(relid)).kind = 'all' AND is_heap
 			THEN pg_relation_filenode(relid) END,
 		'grant', CASE WHEN reader IS NULL AND obstacle IS NULL THEN kafka_relay_NAME.propose_temporary(ARRAY[relid]) END,
 		'is_empty', CASE WHEN reader IS NULL THEN nullif(coalesce(pg_relation_size(relid), 0) = 0, false) END,
@@ -533,5 +537,5 @@ BEGIN
 				FROM kafka_relay_NAME.list_read_columns(relid)),
 			(SELECT string_agg(format(', k%s text', n), '')
 				FROM generate_series(1, jsonb_array_length(request -> 'key')) n WHERE request ? 'keys'),
-			CASE WHEN request ? 'blocks' THEN ', place text' END) END);
+			CASE WHEN request ?| '{blocks, ages}' THEN ', place text' END) END);
 END $$;

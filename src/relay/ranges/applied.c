@@ -77,10 +77,16 @@ tk_count_applied_gaps(void)
 	return gaps;
 }
 
+uint64
+tk_find_unseen_xid(Datum seen)
+{
+	return U64FromFullTransactionId(DatumGetFullTransactionId(DirectFunctionCall1(pg_snapshot_xmax, seen)));
+}
+
 bool
 tk_sees_transaction(Datum seen, TransactionId xid)
 {
-	uint64		xmax = U64FromFullTransactionId(DatumGetFullTransactionId(DirectFunctionCall1(pg_snapshot_xmax, seen)));
+	uint64		xmax = tk_find_unseen_xid(seen);
 	FullTransactionId full = FullTransactionIdFromU64(xmax + (int32) (xid - (uint32) xmax));
 
 	return DatumGetBool(DirectFunctionCall2(pg_visible_in_snapshot, FullTransactionIdGetDatum(full), seen));

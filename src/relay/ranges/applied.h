@@ -20,6 +20,9 @@ extern void tk_note_applied(TransactionId source_xid);
 extern int	tk_collect_applied(void);
 extern int64 tk_count_applied_gaps(void);
 
+/* Returns the id from which on the snapshot sees no transaction. */
+extern uint64 tk_find_unseen_xid(Datum seen);
+
 extern bool tk_sees_transaction(Datum seen, TransactionId source_xid);
 
 /* Does the snapshot see the first "count" of the known transactions? */

@@ -170,6 +170,23 @@ read_value(Column *column, StringInfo field)
 	return value;
 }
 
+/* In a read with "ages", moves the xmin and the ctid from "place" into the row.  Any other row gets invalid ones. */
+static HeapTuple
+take_age(HeapTuple row, StringInfo place)
+{
+	TransactionId xmin = InvalidTransactionId;
+	BlockNumber block;
+	OffsetNumber offset;
+
+	if (isdigit((unsigned char) place->data[0]) && sscanf(place->data, "%u (%u,%hu)", &xmin, &block, &offset) == 3)
+	{
+		ItemPointerSet(&row->t_self, block, offset);
+		resetStringInfo(place);
+	}
+	HeapTupleHeaderSetXmin(row->t_data, xmin);
+	return row;
+}
+
 char *
 tk_parse_binary_rows(Relation copy, const List *names, const List *types, copy_data_source_cb read, TkTakeRow take,
 					 void *arg)
@@ -206,7 +223,7 @@ tk_parse_binary_rows(Relation copy, const List *names, const List *types, copy_d
 		if (nfields > ncolumns && take_field(&input, &field))
 			appendBinaryStringInfo(place, field.data, field.len);
 		if (exists)
-			take(heap_form_tuple(descriptor, values, nulls), arg);
+			take(take_age(heap_form_tuple(descriptor, values, nulls), place), arg);
 		MemoryContextSwitchTo(caller);
 		MemoryContextReset(context);
 	}

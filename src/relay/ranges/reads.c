@@ -42,7 +42,7 @@
 	"SET LOCAL idle_in_transaction_session_timeout = '10s'; SET LOCAL enable_seqscan = off; " \
 	"SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL work_mem = '32MB'; " \
 	"SET LOCAL enable_tidscan = on; SET LOCAL enable_indexscan = on; LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; " \
-	"SELECT b.snapshot, b.digests, b.call, b.rest, q -> 'until' @> 'null', q ? 'blocks', " \
+	"SELECT b.snapshot, b.digests, b.call, b.rest, q -> 'until' @> 'null', q ?| '{blocks, ages}', " \
 	"array_to_string(ARRAY(SELECT atttypid FROM pg_attribute WHERE attrelid = relid AND attnum > 0 " \
 	"AND NOT attisdropped AND (attgenerated = '' OR attgenerated = 's' AND EXISTS (SELECT FROM pg_publication p " \
 	"WHERE pubname = '%s_all0' AND to_jsonb(p) ->> 'pubgencols' = 's')) ORDER BY attnum), ' '), " \
@@ -57,7 +57,7 @@
 /* The columns of BEGIN_READ */
 enum
 {
-	SNAPSHOT, DIGESTS, CALL, REST_OF_CALL, LACKS_BOUNDS, BY_BLOCKS, TYPES
+	SNAPSHOT, DIGESTS, CALL, REST_OF_CALL, LACKS_BOUNDS, HAS_PLACE, TYPES
 };
 
 /* Until the stream has passed a fetch, the copy may be ahead of any transaction. */
@@ -154,7 +154,7 @@ begin_binary_copy(TkRead *read, TkTextRows begun)
 	read->types = NIL;
 	for (char *next = (char *) tk_text_at(begun, 0, TYPES); *next != '\0';)
 		read->types = lappend_oid(read->types, (Oid) strtoul(next, &next, 10));
-	copy = tk_compose_binary_copy(make_query(begun), read->types, tk_bool_at(begun, 0, BY_BLOCKS));
+	copy = tk_compose_binary_copy(make_query(begun), read->types, tk_bool_at(begun, 0, HAS_PLACE));
 	tk_begin_source_copy(read->source, psprintf("%s; ROLLBACK", copy));
 }
 

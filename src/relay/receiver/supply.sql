@@ -13,7 +13,7 @@
 
 -- Lists up to 100 demands of a pipeline, either for wanted keys or for snapshots.  Those that can be read at once
 -- ("is_due") come first.  Among demands for keys, the table that was served longest ago is next, so that a mass UPDATE
--- of one table delays no other.
+-- of one table delays no other.  Among snapshots those of outboxes come first, because newer events wait for them.
 --
 -- A snapshot is left out if its copy has got a new relfilenode, because it will begin again, or if another snapshot has
 -- been requested, because it may.
@@ -22,6 +22,11 @@ CREATE FUNCTION kafka.relay_list_demands(pipeline integer, of_keys boolean, OUT 
 RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 BEGIN
 	RETURN QUERY
+	WITH RECURSIVE outbox (id) AS (
+		SELECT e."table"::oid FROM kafka.pipeline_table e
+		WHERE NOT of_keys AND e.pipeline_id = pipeline AND e.options ->> 'route' = 'outbox'
+		UNION
+		SELECT inhrelid FROM outbox JOIN pg_inherits ON inhparent = id)
 	SELECT d.relid, d.number, jsonb_build_object('pipeline', pipeline, 'copy', d.relid, 'by_keys', of_keys),
 		c.source_key,
 		(t.doubt IS NULL OR t.keeps_rows) AND coalesce(t.retry_at <= clock_timestamp(), true)
@@ -37,7 +42,7 @@ BEGIN
 		JOIN kafka.relay_table t ON t."table" = d.relid
 		LEFT JOIN kafka.relay_supply c ON (c.pipeline_id, c."table", c.by_keys) = (pipeline, d.relid, of_keys)
 	WHERE t.is_supplied AND t.obstacle IS NULL AND (c.is_read OR c.is_refused) IS NOT TRUE
-	ORDER BY 5 DESC, d.number, age(c.xmin) DESC NULLS FIRST, d.noted_at
+	ORDER BY 5 DESC, d.relid IN (TABLE outbox) DESC, d.number, age(c.xmin) DESC NULLS FIRST, d.noted_at
 	LIMIT 100;
 END $$;
 COMMENT ON FUNCTION kafka.relay_list_demands(integer, boolean) IS 'internal: the rows that a pipeline waits for';
@@ -175,6 +180,7 @@ BEGIN
 		request := request || jsonb_build_object('file', file, 'blocks', coalesce(c.read_to[1], ''));
 	ELSE
 		request := request || jsonb_strip_nulls(jsonb_build_object('after', c.read_to))
+			|| CASE WHEN demand ? 'is_outbox' AND plan ? 'has_ages' THEN '{"ages": true}' ELSE '{}' END::jsonb
 			|| CASE WHEN is_small THEN '{}' ELSE kafka.relay_request_bounds(plan, c.read_until) END;
 	END IF;
 END $$;

@@ -13,9 +13,11 @@
  */
 #include "postgres.h"
 
+#include "access/table.h"
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "storage/standby.h"
 
 #include "base/clock.h"
@@ -34,6 +36,7 @@
 #include "relay/supply/wipe.h"
 #include "relay/watch.h"
 #include "slots/wal_reader.h"
+#include "snapshot/event_order.h"
 #include "warnings/warnings.h"
 
 /* Changes queue behind these rows in the WAL.  So a read is small, and a snapshot is at most two turns ahead. */
@@ -120,11 +123,26 @@ list_sent_tables(const Supply *supply)
 	return tables;
 }
 
-/* Returns what kafka.relay_choose_blocks() must know of the pipeline, as JSON. */
-static const char *
-describe_sending(const Supply *supply)
+/* Chooses the order of an outbox's existing events.  Waiting for a lock could deadlock with the apply worker. */
+static void
+choose_order(Supply *supply, const TkSentTable *outbox)
 {
-	bool		is_outbox = false;
+	Oid			relid = supply->read.doubt->table.copy;
+	Relation	copy;
+
+	if (!ConditionalLockRelationOid(outbox->relid, AccessShareLock) ||
+		!ConditionalLockRelationOid(relid, AccessShareLock) || (copy = try_table_open(relid, NoLock)) == NULL)
+		tk_raise_changed();
+	supply->held.outbox = outbox->relid;
+	supply->held.order_column = tk_choose_order_column(outbox->relid, outbox->entry, copy);
+	table_close(copy, AccessShareLock);
+	UnlockRelationOid(outbox->relid, AccessShareLock);
+}
+
+/* Returns what kafka.relay_choose_supply() must know of the pipeline, as JSON.  Chooses an outbox's order too. */
+static const char *
+study_sending(Supply *supply)
+{
 	bool		lacks_updates = false;
 	Privileged	saved;
 	ListCell   *lc;
@@ -134,11 +152,14 @@ describe_sending(const Supply *supply)
 	{
 		const TkSentTable *table = lfirst(lc);
 
-		is_outbox |= table->entry->outbox;
+		if (table->entry->outbox)
+			choose_order(supply, table);
 		lacks_updates |= (table->operations & TK_OP_UPDATE) == 0;
 	}
 	tk_end_section(&saved);
-	return is_outbox ? "{\"is_outbox\": true}" : lacks_updates ? "{\"lacks_updates\": true}" : "{}";
+	if (OidIsValid(supply->held.outbox))
+		return "{\"is_outbox\": true}";
+	return lacks_updates ? "{\"lacks_updates\": true}" : "{}";
 }
 
 /* Warns that the pipeline won't get the rows of this demand, for example because the table has no unique index. */
@@ -172,7 +193,7 @@ plan_supply(void *arg)
 {
 	Supply	   *supply = (Supply *) arg;
 	TkRead	   *read = &supply->read;
-	const char *sending = supply->head.snapshot != 0 ? describe_sending(supply) : "{}";
+	const char *sending = supply->head.snapshot != 0 ? study_sending(supply) : "{}";
 	TkTextRows	chosen;
 
 	read->doubt->writer = supply->plans.nrows > 0 ? tk_take_plan(read, supply->plans, supply->place) :
@@ -351,21 +372,27 @@ begin_supply(Turn *turn, Supply *supply)
  * Makes this turn's reads for one pipeline, either for its wanted keys or for its snapshots.  Each kind has its own
  * share of the turn, so that neither can starve the other.  A plan that the turn doesn't use is wasted, so plans are
  * fetched for about as many tables as the last turn has read.
+ *
+ * A pipeline that awaits an outbox's existing events ends no checkpoint.  So it gets only these, but without a pause.
  */
 static void
 serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
 {
 	static int	last_reads = 0;
-	TkTextRows	demands = tk_relay_query("SELECT * FROM kafka.relay_list_demands($1::integer, $2::boolean)",
-										 TK_ARGS(psprintf("%d", pipeline->pipeline_id), by_keys ? "true" : "false"));
-	XLogRecPtr	needed = Max(Max(tk_wal_end(), LAG_MAX) - LAG_MAX, by_keys ? InvalidXLogRecPtr : turn_ends[0]);
+	bool		leads = !by_keys && tk_now_us() < (int64) pg_atomic_read_u64(&pipeline->entry->kept_until_us);
+	TkTextRows	demands = tk_relay_query("SELECT * FROM kafka.relay_list_demands($1::integer, $2::boolean) "
+										 "WHERE NOT $3::boolean OR kafka.relay_is_outbox(copy)",
+										 TK_ARGS(psprintf("%d", pipeline->pipeline_id), by_keys ? "true" : "false",
+												 leads ? "true" : "false"));
+	XLogRecPtr	paced = by_keys || leads ? InvalidXLogRecPtr : turn_ends[0];
+	XLogRecPtr	needed = Max(Max(tk_wal_end(), LAG_MAX) - LAG_MAX, paced);
 	int64		deadline = tk_deadline_in(by_keys ? TK_STEP_MS : SMALL_TABLES_MS);
 	int			most = by_keys ? 1 : Min(last_reads + 2, PLANS_MAX);
 	List	   *supplies = NIL;
 	Size		bytes = 0;
 	int			row = 0;
 
-	if (demands.nrows == 0)
+	if (demands.nrows == 0 && !leads)
 		return;
 	shorten_pause(turn, TK_TICK_MS);
 	if (by_keys && tk_now_us() < gathered_us)

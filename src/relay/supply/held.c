@@ -31,6 +31,7 @@
 #include "relay/ranges/applied.h"
 #include "relay/supply/held.h"
 #include "slots/wal_reader.h"
+#include "snapshot/event_order.h"
 
 /* Reads aim at far less.  If the rows are unexpectedly large and exceed this, the read is repeated with fewer. */
 #define HELD_BYTES_MAX ((Size) 64 * 1024 * 1024)
@@ -79,7 +80,7 @@ open_copy(const TkRead *read)
 	return copy;
 }
 
-/* Puts a copy of the row into this cell of held->rows.  NULL marks the row as deleted. */
+/* Puts a copy of the row into this cell of held->rows.  NULL marks the row as deleted.  An event keeps its age. */
 static void
 replace_row(TkHeldRows *held, ListCell *cell, HeapTuple row)
 {
@@ -88,6 +89,13 @@ replace_row(TkHeldRows *held, ListCell *cell, HeapTuple row)
 
 	lfirst(cell) = heap_copytuple(row);
 	MemoryContextSwitchTo(caller);
+	if (old != NULL && row != NULL)
+	{
+		HeapTuple	new = lfirst(cell);
+
+		new->t_self = old->t_self;
+		HeapTupleHeaderSetXmin(new->t_data, HeapTupleHeaderGetRawXmin(old->t_data));
+	}
 	held->bytes += row != NULL ? row->t_len : 0;
 	held->bytes -= old != NULL ? old->t_len : 0;
 	if (old != NULL)
@@ -248,9 +256,11 @@ apply_if_unseen(XLogReaderState *record, void *arg)
 	return true;
 }
 
+/* An outbox's row comes after a NULL row and its rank, by which the pipeline sorts it (../../decode/kept_events.c). */
 static void
-write_rows(Relation copy, const TkHeldRows *held, TkSupplyHead head)
+write_rows(Relation copy, const TkHeldRows *held, TkSupplyHead head, Datum seen)
 {
+	AttrNumber	column = tk_find_order_column(held->outbox, held->order_column, copy);
 	StringInfo	message = tk_begin_passed_rows(copy, TK_PASSED_SUPPLY, InvalidTransactionId);
 	const ListCell *lc;
 
@@ -261,8 +271,16 @@ write_rows(Relation copy, const TkHeldRows *held, TkSupplyHead head)
 		Bitmapset  *unknown = NULL;
 		HeapTuple	row = tk_shrink_passed_row(copy, lfirst(lc), &unknown);
 
-		if (row != NULL)
-			tk_append_passed_row(message, row, tk_make_passed_note(copy, unknown, 0));
+		if (row == NULL)
+			continue;
+		if (OidIsValid(held->outbox))
+		{
+			TkEventRank rank = tk_rank_event(lfirst(lc), copy, column, tk_find_unseen_xid(seen));
+
+			tk_append_passed_row(message, NULL, NULL);
+			appendBinaryStringInfo(message, (const char *) &rank, sizeof(rank));
+		}
+		tk_append_passed_row(message, row, tk_make_passed_note(copy, unknown, 0));
 	}
 	tk_write_passed_rows(message);
 	pfree(message->data);
@@ -285,7 +303,7 @@ tk_pass_held_rows(const TkRead *read, TkHeldRows *held, TkSupplyHead head)
 	{
 		replay.context = AllocSetContextCreate(CurrentMemoryContext, "relay change", ALLOCSET_DEFAULT_SIZES);
 		tk_scan_wal_to_end(tk_wal_next_record(held->since), held->since, apply_if_unseen, &replay);
-		write_rows(replay.copy, held, head);
+		write_rows(replay.copy, held, head, read->seen);
 	}
 	table_close(replay.copy, NoLock);
 }

@@ -17,6 +17,9 @@ typedef struct TkHeldRows
 	XLogRecPtr	since;			/* the read sees all changes that the relay's WAL has before this position */
 	Oid			file;			/* of the copy */
 	TkSupplyKey key;			/* by which the source reads; the caller sets it */
+	Oid			outbox;			/* whose existing events these are, or Invalid; the caller sets it and the next
+								 * field */
+	AttrNumber	order_column;	/* of tk_choose_order_column() */
 	List	   *rows;			/* of HeapTuple; NULL: the row was deleted */
 	bool		has_left_key;	/* a change has deleted one of the rows, or given it another key */
 	Size		bytes;
