@@ -11,6 +11,7 @@ use TransactionalKafka;
 # A slow machine must not end a lead by its limit of time, which the speedup shortens.
 my $source = new_source('source');
 my $relay  = new_relay('relay', 'transactional_kafka.test_speedup = 1');
+my $writer = open_session($source);
 
 sub add_events
 {
@@ -28,7 +29,16 @@ sub create_outbox
 		aggregateid text DEFAULT 'one', payload text) " . ($clause // ''));
 }
 
-sub add_outbox { return query($relay, qq(SELECT kafka.add_table('relayed_leading', '$_[0]', '{"route": "outbox"}'))); }
+# The relay reads no row of this outbox until the writer, which is older than the table's publication, has ended.
+sub add_blocked_outbox
+{
+	my ($table) = @_;
+
+	$writer->($_) foreach 'BEGIN', "INSERT INTO $table DEFAULT VALUES";
+	query($relay, "CALL kafka.alter_relay('leading', include => 'public[.](by_.*|marks|in_store|$table)')");
+	wait_until { query($relay, "SELECT to_regclass('$table')") } 'the empty copy';
+	return query($relay, qq(SELECT kafka.add_table('relayed_leading', '$table', '{"route": "outbox"}')));
+}
 
 # Waits until the pipeline has decoded all that the source has committed. This needs no supervisor.
 sub await_reader
@@ -55,15 +65,14 @@ create_outbox('by_age',  $random_id, 'PARTITION BY HASH (id)');
 create_outbox('by_time', "$random_id, at timestamptz DEFAULT now(), pad text DEFAULT repeat('x', 500)");
 create_outbox($_, 'id bigserial PRIMARY KEY') foreach qw(in_store stalled);
 query($source, "CREATE TABLE by_age_$_ PARTITION OF by_age FOR VALUES WITH (MODULUS 2, REMAINDER $_)") foreach 0, 1;
-query($source, 'CREATE TABLE marks (id int PRIMARY KEY); CREATE SCHEMA apart');
+query($source, 'CREATE TABLE marks (id int PRIMARY KEY)');
 add_events($_, 1, 20) foreach qw(by_age in_store stalled);
-query($source, 'ALTER TABLE in_store SET SCHEMA apart');
 
 # These rows need at least three turns of reads, and the oldest one has the latest time.
 query($source, q(INSERT INTO by_time (payload, at)
 	SELECT 1001 - i, now() - i * interval '1 s' FROM generate_series(1, 1000) i));
 create_relay($relay, 'leading', $source,
-	q(include => 'public[.].*', options => '{"store": "auto|public[.](in_store|marks)"}'));
+	q(include => 'public[.](by_.*|marks)', options => '{"store": "auto|public[.](in_store|marks)"}'));
 
 # The stream brings these events before a pipeline exists.
 add_events('by_age', 21, 40);
@@ -88,21 +97,20 @@ my @versions = map { sprintf '%020s %09s', @{ $_->{headers} }{qw(pg.lsn pg.seq)}
   consume('outbox.event.relayed_by_age');
 is_deeply([ uniq sort @versions ], \@versions, 'the headers pg.lsn and pg.seq rise with each event');
 
-hold_at($relay, 'relay-ranges-read', sub { query($source, 'ALTER TABLE apart.in_store SET SCHEMA public') });
-wait_until { query($relay, q(SELECT to_regclass('in_store'))) } 'the empty copy';
-add_outbox('in_store');
+add_blocked_outbox('in_store');
 add_events('in_store', 21, 23);
 await_reader();
-set_failpoint($relay, '');
+$writer->('ROLLBACK');
 is(list_events('in_store'), join(' ', 1 .. 23), 'new events wait until a stored outbox is filled and sent');
 
 # The limit of time is now a second.
 query($relay, 'ALTER SYSTEM SET transactional_kafka.test_speedup = 30');
-hold_at($relay, 'relay-supply-held', sub { add_outbox('stalled') });
+$relay->reload;
+add_blocked_outbox('stalled');
 add_events('stalled', 21, 21);
 wait_until { logged($relay, qr/outbox public.stalled before existing ones: a snapshot takes too long/) } 'the limit';
 consume_until('outbox.event.relayed_stalled', 1, settle => 0);
-set_failpoint($relay, '');
+$writer->('ROLLBACK');
 is(list_events('stalled'), join(' ', 21, 1 .. 20), 'at the limit a new event goes first, and no event is repeated');
 
 done_testing();
