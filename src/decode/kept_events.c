@@ -58,10 +58,13 @@ tk_find_lead_deadline(void)
 	return tk_deadline_in(Min(LEAD_MS, tk_pipeline->transaction_timeout / 4));
 }
 
+/* An earlier process may have ended amid a lead. */
 void
 tk_allow_kept_events(bool has_relay)
 {
 	is_allowed = has_relay;
+	if (kept.state == TK_KEPT_NONE)
+		pg_atomic_write_u64(&tk_pipeline->entry->kept_until_us, 0);
 }
 
 bool

@@ -13,7 +13,7 @@
 
 -- Lists up to 100 demands of a pipeline, either for wanted keys or for snapshots.  Those that can be read at once
 -- ("is_due") come first.  Among demands for keys, the table that was served longest ago is next, so that a mass UPDATE
--- of one table delays no other.  Among snapshots those of outboxes come first, because newer events wait for them.
+-- of one table delays no other.  Snapshots of outboxes come first ("is_urgent"), because newer events wait for them.
 --
 -- A snapshot is left out if its copy has got a new relfilenode, because it will begin again, or if another snapshot has
 -- been requested, because it may.
@@ -27,7 +27,8 @@ BEGIN
 		WHERE NOT of_keys AND e.pipeline_id = pipeline AND e.options ->> 'route' = 'outbox'
 		UNION
 		SELECT inhrelid FROM outbox JOIN pg_inherits ON inhparent = id)
-	SELECT d.relid, d.number, jsonb_build_object('pipeline', pipeline, 'copy', d.relid, 'by_keys', of_keys),
+	SELECT d.relid, d.number,
+		jsonb_build_object('pipeline', pipeline, 'copy', d.relid, 'by_keys', of_keys, 'is_urgent', o.id IS NOT NULL),
 		c.source_key,
 		(t.doubt IS NULL OR t.keeps_rows) AND coalesce(t.retry_at <= clock_timestamp(), true)
 	FROM (
@@ -40,9 +41,10 @@ BEGIN
 			AND s."table" NOT IN (SELECT r."table" FROM kafka.copy_request r WHERE r.pipeline_id = pipeline)
 	) d (relid, number, noted_at)
 		JOIN kafka.relay_table t ON t."table" = d.relid
+		LEFT JOIN outbox o ON o.id = d.relid
 		LEFT JOIN kafka.relay_supply c ON (c.pipeline_id, c."table", c.by_keys) = (pipeline, d.relid, of_keys)
 	WHERE t.is_supplied AND t.obstacle IS NULL AND (c.is_read OR c.is_refused) IS NOT TRUE
-	ORDER BY 5 DESC, d.relid IN (TABLE outbox) DESC, d.number, age(c.xmin) DESC NULLS FIRST, d.noted_at
+	ORDER BY 5 DESC, o.id IS NULL, d.number, age(c.xmin) DESC NULLS FIRST, d.noted_at
 	LIMIT 100;
 END $$;
 COMMENT ON FUNCTION kafka.relay_list_demands(integer, boolean) IS 'internal: the rows that a pipeline waits for';
@@ -230,9 +232,9 @@ COMMENT ON FUNCTION kafka.relay_conclude_supply(jsonb, text[]) IS
 CREATE FUNCTION kafka.relay_void_supply(demand jsonb) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay_supply SET source_key = NULL
-	WHERE jsonb_build_object('pipeline', pipeline_id, 'copy', "table"::oid, 'by_keys', by_keys) = demand;
+	WHERE jsonb_build_object('pipeline', pipeline_id, 'copy', "table"::oid, 'by_keys', by_keys) <@ demand;
 	UPDATE kafka.relay_wanted SET key = '{}'
-	WHERE jsonb_build_object('pipeline', pipeline_id, 'copy', "table"::oid, 'by_keys', true) = demand
+	WHERE jsonb_build_object('pipeline', pipeline_id, 'copy', "table"::oid, 'by_keys', true) <@ demand
 $$;
 COMMENT ON FUNCTION kafka.relay_void_supply(jsonb) IS 'internal: gives up a cursor or keys that the source refuses';
 

@@ -381,7 +381,7 @@ serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
 	static int	last_reads = 0;
 	bool		leads = !by_keys && tk_now_us() < (int64) pg_atomic_read_u64(&pipeline->entry->kept_until_us);
 	TkTextRows	demands = tk_relay_query("SELECT * FROM kafka.relay_list_demands($1::integer, $2::boolean) "
-										 "WHERE NOT $3::boolean OR kafka.relay_is_outbox(copy)",
+										 "WHERE NOT $3::boolean OR demand -> 'is_urgent' = 'true'",
 										 TK_ARGS(psprintf("%d", pipeline->pipeline_id), by_keys ? "true" : "false",
 												 leads ? "true" : "false"));
 	XLogRecPtr	paced = by_keys || leads ? InvalidXLogRecPtr : turn_ends[0];
