@@ -31,6 +31,17 @@ typedef struct TkEventRank
 	uint64_t	place;			/* its partition, block and offset */
 } TkEventRank;
 
+/* Returns a number below, equal to or above 0, as for qsort(). */
+static inline int
+tk_compare_event_ranks(const TkEventRank *a, const TkEventRank *b)
+{
+	if (a->value != b->value)
+		return a->value < b->value ? -1 : 1;
+	if (a->xid != b->xid)
+		return a->xid < b->xid ? -1 : 1;
+	return (a->place > b->place) - (a->place < b->place);
+}
+
 /* How far the existing events of an outbox have been sent: see snapshot/events.c */
 typedef struct TkEventCursor
 {
