@@ -117,7 +117,7 @@ note_relation(StringInfoData body, TkQueuePlace place)
 	StringInfoData rest = body;
 	Table	   *table = find_table(pq_getmsgint(&rest, 4));
 
-	if (table->relation.len == body.len &&
+	if (table->relation.data != NULL && table->relation.len == body.len &&
 		memcmp(table->relation.data + body.cursor, body.data + body.cursor, body.len - body.cursor) == 0)
 		return;
 	keep_relation(table, body);
