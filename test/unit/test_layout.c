@@ -50,7 +50,7 @@ encode_with_old_key(Pipe *p, TkOperation operation)
 	TkTransaction transaction = {.xid = 7,.commit_lsn = COMMIT_LSN,.commit_us = 5000,.position = CHANGE_LSN};
 	TkValue		old[3] = {p->values[0], {.kind = TK_VALUE_NULL}, {.kind = TK_VALUE_NULL}};
 	TkValue		new[3] = {{.kind = TK_VALUE_TEXT,.len = 1,.data = "2"}, p->values[1], p->values[2]};
-	TkChange	change = {operation, &p->relation, 'K', old, new, CHANGE_LSN, NULL};
+	TkChange	change = {operation, &p->relation, 'K', old, new, CHANGE_LSN, NULL, NULL};
 
 	transaction.id_has_position = p->options.layout.like_debezium;
 	p->out.len = 0;
@@ -231,7 +231,7 @@ unlogged_columns_of_all_types_can_be_read(void)
 		TkRowDigest digest;
 		TkRawRecord raw;
 		Pipe		p;
-		TkChange	change = {TK_DELETE, &p.relation, 'K', p.values, NULL, CHANGE_LSN, NULL};
+		TkChange	change = {TK_DELETE, &p.relation, 'K', p.values, NULL, CHANGE_LSN, NULL, NULL};
 
 		describe_pipe(&p, (Form) form, true, true, samples, NSAMPLES);
 		p.options.layout.like_debezium = true;
@@ -259,7 +259,7 @@ key_headers_are_those_of_connects_header_converter(void)
 	p.relation.nkeys = 2;
 	open_layout(&p);
 	{
-		TkChange	change = {TK_INSERT, &p.relation, 0, NULL, p.values, CHANGE_LSN, NULL};
+		TkChange	change = {TK_INSERT, &p.relation, 0, NULL, p.values, CHANGE_LSN, NULL, NULL};
 		TkSpan		key = tk_append_new_key(p.relation.plan, &change, &p.out);
 		TkBytes		header = span_bytes(&p, tk_key_for_header(p.relation.plan, &change, false, key, &p.out));
 
@@ -339,7 +339,7 @@ a_string_that_could_be_another_rows_key_is_refused(void)
 	};
 	TkBuffer	json = {0};
 	Pipe		p;
-	TkChange	change = {TK_INSERT, &p.relation, 0, NULL, p.values, CHANGE_LSN, NULL};
+	TkChange	change = {TK_INSERT, &p.relation, 0, NULL, p.values, CHANGE_LSN, NULL, NULL};
 
 	describe_pipe(&p, FORM_JSON, true, true, pair, 2);
 	choose_key(&p, TK_KEY_STRING, false, false, 0, 2);
