@@ -373,7 +373,8 @@ begin_supply(Turn *turn, Supply *supply)
  * share of the turn, so that neither can starve the other.  A plan that the turn doesn't use is wasted, so plans are
  * fetched for about as many tables as the last turn has read.
  *
- * A pipeline that awaits an outbox's existing events ends no checkpoint.  So it gets only these, but without a pause.
+ * A pipeline that awaits an outbox's existing events ends no checkpoint.  So it gets only these, but without a pause,
+ * and as far as its reader has come.
  */
 static void
 serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
@@ -386,6 +387,7 @@ serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
 												 leads ? "true" : "false"));
 	XLogRecPtr	paced = by_keys || leads ? InvalidXLogRecPtr : turn_ends[0];
 	XLogRecPtr	needed = Max(Max(tk_wal_end(), LAG_MAX) - LAG_MAX, paced);
+	pg_atomic_uint64 *reached = leads ? &pipeline->entry->read_lsn : &pipeline->entry->covered_lsn;
 	int64		deadline = tk_deadline_in(by_keys ? TK_STEP_MS : SMALL_TABLES_MS);
 	int			most = by_keys ? 1 : Min(last_reads + 2, PLANS_MAX);
 	List	   *supplies = NIL;
@@ -398,9 +400,9 @@ serve_demands(Turn *turn, const TkEntryCopy *pipeline, bool by_keys)
 	if (by_keys && tk_now_us() < gathered_us)
 		return;
 	turn->key_demands += by_keys ? demands.nrows : 0;
-	if (pg_atomic_read_u64(&pipeline->entry->covered_lsn) < needed)
+	if (pg_atomic_read_u64(reached) < needed)
 	{
-		awaited_pipeline = &pipeline->entry->covered_lsn;
+		awaited_pipeline = reached;
 		awaited_lsn = needed;
 		return;
 	}
