@@ -50,6 +50,7 @@ typedef struct Gap
 	int			column;
 	Datum		pointer;
 	bool		is_relayed;		/* "pointer" is the value itself, which a relay has read at its source */
+	bool		is_null;		/* such a value is null, as a generated one may be */
 	Size		size;			/* of the value without compression */
 	TkMiss		miss;
 } Gap;
@@ -125,22 +126,21 @@ may_take_relayed(const TkTable *table, const TkTuples *tuples, const TkRowChange
 static bool
 take_relayed(const TkTable *table, const TkTuples *tuples, List *gaps)
 {
-	bool		isnull = false;
 	ListCell   *lc;
 
 	foreach(lc, gaps)
 	{
-		(void) tk_get_attribute(table, ((const Gap *) lfirst(lc))->column, tuples->relation, tuples->new, &isnull);
-		if (isnull)
+		if (!tk_is_relayed_value(table, tuples, ((const Gap *) lfirst(lc))->column))
 			return false;
 	}
 	foreach(lc, gaps)
 	{
 		Gap		   *gap = (Gap *) lfirst(lc);
 
-		gap->pointer = tk_get_attribute(table, gap->column, tuples->relation, tuples->new, &isnull);
+		gap->pointer = tk_get_attribute(table, gap->column, tuples->relation, tuples->new, &gap->is_null);
 		gap->is_relayed = true;
-		if (TupleDescAttr(RelationGetDescr(tuples->relation), table->attributes[gap->column])->attlen == -1)
+		if (!gap->is_null &&
+			TupleDescAttr(RelationGetDescr(tuples->relation), table->attributes[gap->column])->attlen == -1)
 			gap->size = toast_raw_datum_size(gap->pointer);
 	}
 	list_sort(gaps, compare_sizes);
@@ -166,7 +166,7 @@ lacks_changed_value(const TkTuples *tuples)
 	ListCell   *lc;
 
 	for (int i = 0; i < tuples->unknown->ncolumns; i++)
-		unknown = lappend_int(unknown, tuples->unknown->columns[i]);
+		unknown = lappend_int(unknown, abs(tuples->unknown->columns[i]));
 	foreach(lc, tk_list_copied_generated(RelationGetRelid(tuples->relation)))
 	{
 		const TkGeneratedColumn *column = lfirst(lc);
@@ -255,6 +255,7 @@ copy_new_row(TkChange *change)
 static void
 fill_gaps(const TkTable *table, const TkTuples *tuples, const List *gaps, TkChange *change)
 {
+	static const TkValue null = {.kind = TK_VALUE_NULL};
 	TkValue    *values = copy_new_row(change);
 	uint64		size = 0;
 	ListCell   *lc;
@@ -269,7 +270,9 @@ fill_gaps(const TkTable *table, const TkTuples *tuples, const List *gaps, TkChan
 			value = PointerGetDatum(tk_fetch_toasted(tuples, gap->pointer, &gap->miss));
 		if (gap->miss != TK_MISS_NONE)
 			continue;
-		tk_read_attribute(table, gap->column, value, &values[gap->column]);
+		values[gap->column] = null;
+		if (!gap->is_null)
+			tk_read_attribute(table, gap->column, value, &values[gap->column]);
 
 		/* The text of a value can be many times larger than the value. */
 		size += values[gap->column].len;

@@ -45,15 +45,27 @@ tk_note_unknown_values(const char *prefix, const char *content, Size size)
 	return true;
 }
 
-bool
-tk_is_unknown_value(const TkTable *table, const TkTuples *tuples, int column)
+static bool
+has_number(const TkUnknownValues *note, int number)
 {
-	for (int i = 0; i < tuples->unknown->ncolumns; i++)
+	for (int i = 0; i < note->ncolumns; i++)
 	{
-		if (tuples->unknown->columns[i] == table->attributes[column] + 1)
+		if (note->columns[i] == number)
 			return true;
 	}
 	return false;
+}
+
+bool
+tk_is_relayed_value(const TkTable *table, const TkTuples *tuples, int column)
+{
+	return has_number(tuples->unknown, -(table->attributes[column] + 1));
+}
+
+bool
+tk_is_unknown_value(const TkTable *table, const TkTuples *tuples, int column)
+{
+	return has_number(tuples->unknown, table->attributes[column] + 1) || tk_is_relayed_value(table, tuples, column);
 }
 
 static const TkValue *

@@ -24,6 +24,9 @@ extern bool tk_note_unknown_values(const char *prefix, const char *content, Size
 extern bool tk_is_unknown_value(const TkTable *table, const TkTuples *tuples, int column);
 extern const TkChange *tk_mark_unknown_values(const TkTable *table, const TkTuples *tuples, const TkChange *change);
 
+/* Has the relay read this unknown value at its source, and put it into the new row? */
+extern bool tk_is_relayed_value(const TkTable *table, const TkTuples *tuples, int column);
+
 /* Such a DELETE is left out, because a record without a key would stop at a compacted topic.  The relay has warned. */
 extern bool tk_deletes_unknown_key(const TkTuples *tuples, const TkChange *change);
 

@@ -20,7 +20,8 @@
 
 /*
  * A note says that some nulls of a change stand for values which the stream lacks.  A passed row contains its note.
- * If such a column isn't null in a passed row, the relay has read its value at the source.  Version 1.5 wrote the note as a transactional message with this prefix, before the change.
+ * A negative number in it says that the relay has read that column's value at the source, so the row has it.
+ * Version 1.5 wrote the note as a transactional message with this prefix, before the change.
  */
 #define TK_UNKNOWN_VALUES_PREFIX "transactional_kafka unknown values"
 

@@ -8,11 +8,13 @@
 --
 --   place    of the row's key among the keys, from 1.  A key that no row has is left out
 --   writer   the row's xmin
---   is_read  false if the earlier rows had "bytes" on disk already.  The values are then null
+--   is_read  false if the earlier rows had "bytes" already.  The values are then null
 --
--- The text of each value follows.  The values are also null if they have more than 8 MB on disk.  A column that has
--- been dropped is null.  "slices" are the arrays with each column of the keys, "asked" are their names in the
--- alias "a", and "is_asked" is the condition that row "t" has the key "a".
+-- The text of each value follows.  The values are also null if they have more than 8 MB.  A dropped column is
+-- null.  Only a string tells its size without being read, so any other value counts with its size on disk.
+--
+-- "slices" are the arrays with each column of the keys, "asked" are their names in the alias "a", and "is_asked" is
+-- the condition that row "t" has the key "a".
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.compose_values(relid oid, request jsonb, slices text[], asked text[],
 	is_asked text)
 RETURNS text LANGUAGE plpgsql STABLE AS $$
@@ -22,7 +24,8 @@ DECLARE
 	printed text;
 BEGIN
 	SELECT string_agg(format('%s AS v%s', term, place), ', '),
-		string_agg(format('coalesce(pg_column_size(%s), 0)::bigint', term), ' + '),
+		string_agg(format('coalesce(%s(%s), 0)::bigint', CASE WHEN atttypid = ANY ('{text, varchar, bytea}'::regtype[])
+			THEN 'octet_length' ELSE 'pg_column_size' END, term), ' + '),
 		string_agg(format('CASE WHEN is_read AND size <= 8388608 AND num_nulls(v%s) = 0 THEN concat(v%1$s) END', place),
 			', ' ORDER BY place)
 	INTO stored, size, printed

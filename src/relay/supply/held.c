@@ -219,7 +219,11 @@ complete_row(const Replay *replay, HeapTuple old, HeapTuple new)
 		tk_raise_changed();
 	heap_deform_tuple(new, columns, values, nulls);
 	for (int i = 0; i < note->ncolumns; i++)
-		values[note->columns[i] - 1] = heap_getattr(old, note->columns[i], columns, &nulls[note->columns[i] - 1]);
+	{
+		int			number = abs(note->columns[i]);
+
+		values[number - 1] = heap_getattr(old, number, columns, &nulls[number - 1]);
+	}
 	foreach(lc, replay->formulas)
 	{
 		if (!tk_compute_column(lfirst(lc), values, nulls))

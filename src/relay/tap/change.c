@@ -232,8 +232,13 @@ tk_pass_change(const TkStreamedChange *change, HeapTuple own)
 	int			flags = (logs_more_than_source(change) ? TK_LACKS_OLD_ROW : 0) |
 	(logs_more_than_source(change) && own == NULL && change->table->is_supplied ? TK_LACKS_OWN_ROW : 0) |
 	(can_be_supplied ? TK_CAN_BE_SUPPLIED : 0) | (change->has_later_values ? TK_HAS_LATER_VALUES : 0);
-	const TkUnknownValues *note = tk_make_passed_note(change->copy, unknown, flags);
+	TkUnknownValues *note = tk_make_passed_note(change->copy, unknown, flags);
 
+	for (int i = 0; can_be_supplied && i < note->ncolumns; i++)
+	{
+		if (bms_is_member(note->columns[i], change->read))
+			note->columns[i] = (AttrNumber) -note->columns[i];
+	}
 	if (change->kind != LOGICAL_REP_MSG_INSERT)
 		CheckCmdReplicaIdentity(change->copy, new != NULL ? CMD_UPDATE : CMD_DELETE);
 	if (change->kind != LOGICAL_REP_MSG_INSERT && logs_more_than_source(change))

@@ -24,7 +24,8 @@ typedef struct TkStreamedChange
 	int			column;			/* the one that is being read */
 	HeapTuple	old;			/* at least the replica identity; NULL: an INSERT, or nothing needs it */
 	HeapTuple	new;			/* NULL: a DELETE */
-	Bitmapset  *unknown;		/* columns whose values the message lacks; null, unless large_values.c reads them */
+	Bitmapset  *unknown;		/* columns whose values the message lacks */
+	Bitmapset  *read;			/* those of them that large_values.c has filled; the others are null */
 	bool		has_later_values;	/* the values that were read may be those of a later change */
 } TkStreamedChange;
 

@@ -6,10 +6,12 @@
  * looks ahead in the stream, and gathers a "batch" of such UPDATEs.  One read serves all of a table's UPDATEs in it.
  *
  * The value that was read is "exact" if no change has replaced it between the UPDATE and the read.  The queue proves
- * that if it has all those changes (later_changes.c).  It does in two cases:
+ * that if it has all those changes (later_changes.c), and if the table has its old file, because no change tells of a
+ * rewrite.  The queue has all those changes in two cases:
  *
- * 1. The row's xmin is the UPDATE's transaction, and the queue has the rest of that transaction.
- * 2. The queue has all transactions that the read has seen, and no rewrite has changed the table outside the stream.
+ * 1. The row's xmin is the UPDATE's transaction, and the queue has the rest of that transaction, which has not
+ *    migrated the table.
+ * 2. The queue has all transactions that the read has seen, and none of them has migrated the table.
  *
  * Any other value may be a later one.  The change says so, and each pipeline decides whether it takes such a value
  * (../../decode/missing.c).  The change that has replaced the value follows in the stream, so a topic ends up right.
@@ -269,7 +271,7 @@ print_key(const Update *update, const List *places)
 
 	foreach(lc, places)
 	{
-		const char *text = lfirst_int(lc) >= 0 ? tk_find_new_text(&update->message, lfirst_int(lc)) : NULL;
+		const char *text = tk_find_new_text(&update->message, lfirst_int(lc));
 
 		if (text == NULL)
 			return NULL;
@@ -279,9 +281,11 @@ print_key(const Update *update, const List *places)
 	return key->data;
 }
 
+/* Returns NIL unless the key is the replica identity, by which later_changes.c follows a row. */
 static List *
 list_key_places(const Read *read, const List *numbers)
 {
+	const Bitmapset *identity = read->change->map->remoterel.attkeys;
 	List	   *places = NIL;
 	const ListCell *lc;
 
@@ -294,9 +298,11 @@ list_key_places(const Read *read, const List *numbers)
 			if (tk_int_at(read->columns, i, 1) == lfirst_int(lc))
 				place = find_place(read->change, find_column(read, i));
 		}
+		if (place < 0 || !bms_is_member(place, identity))
+			return NIL;
 		places = lappend_int(places, place);
 	}
-	return places;
+	return list_length(places) == bms_num_members(identity) ? places : NIL;
 }
 
 /* Returns the keys of the read's UPDATEs, each key once, and tells each UPDATE the place of its key. */
@@ -314,7 +320,7 @@ print_keys(const List *numbers, void *arg)
 	{
 		Update	   *update = lfirst(lc);
 
-		if ((keys[nkeys] = print_key(update, places)) == NULL)
+		if (places == NIL || (keys[nkeys] = print_key(update, places)) == NULL)
 			return NULL;
 		for (update->key_place = 1; strcmp(keys[update->key_place - 1], keys[nkeys]) != 0;)
 			update->key_place++;
@@ -446,11 +452,11 @@ has_exact_values(const Update *update)
 	{
 		TkLaterChanges later = tk_find_later_changes(&update->message);
 
-		if (later.has_replaced || !later.has_commit)
+		if (!has_described_file(read) || later.has_replaced || later.has_own_migration || !later.has_commit)
 			return false;
-		if (is_own_version || (has_described_file(read) && later.complete_until >= read->at_source.position))
+		if (is_own_version || (!later.has_migration && later.complete_until >= read->at_source.position))
 			return true;
-		if (!has_described_file(read) || tk_ms_until(read->proof_ends_us) == 0 || !tk_queue_more(read->proof_ends_us))
+		if (later.has_migration || tk_ms_until(read->proof_ends_us) == 0 || !tk_queue_more(read->proof_ends_us))
 			return false;
 	}
 }
@@ -489,10 +495,12 @@ fill_row(void *arg)
 	{
 		const TkFormula *formula = lfirst(lc);
 
-		if (bms_is_member(formula->column, lacking) && !bms_overlap_list(lacking, formula->inputs))
-			(void) tk_compute_column(formula, values, nulls);
+		if (bms_is_member(formula->column, lacking) && !bms_overlap_list(lacking, formula->inputs) &&
+			tk_compute_column(formula, values, nulls))
+			lacking = bms_del_member(lacking, formula->column);
 	}
 	change->new = heap_form_tuple(columns, values, nulls);
+	change->read = bms_difference(change->unknown, lacking);
 	return true;
 }
 
@@ -526,7 +534,7 @@ tk_add_large_values(TkStreamedChange *change)
 	if (update->read == NULL || update->row < 0)
 		return;
 	change->has_later_values = !has_exact_values(update);
-	if (!change->has_later_values && has_described_file(update->read) && has_only_own_types(change))
+	if (!change->has_later_values && has_only_own_types(change))
 		(void) fill_row(&filling);
 	else
 		(void) tk_try_subtransaction(fill_row, &filling);

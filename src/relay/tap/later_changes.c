@@ -30,6 +30,8 @@ typedef struct Table
 	StringInfoData relation;	/* the body of its Relation message; empty: it has had none */
 	Bitmapset  *key;			/* the places of its replica identity */
 	TkQueuePlace replaced_at;	/* of the last TRUNCATE, or of a Relation message with other columns */
+	TkQueuePlace described_at;	/* of the last description that may be of this table */
+	List	   *describers;		/* the ids of the transactions with such descriptions */
 } Table;
 
 typedef struct Row
@@ -43,6 +45,7 @@ static MemoryContext context = NULL;
 static HTAB *tables;
 static HTAB *rows;
 static TkQueuePlace next_place = -1;	/* of the first message that has not been looked at */
+static TransactionId next_xid;	/* the transaction of that message */
 static TkQueuePlace last_commit_at;
 static XLogRecPtr complete_until;
 
@@ -197,6 +200,35 @@ note_truncation(StringInfoData body, TkQueuePlace place)
 }
 
 static void
+note_descriptions(TkStreamMessage message, TkQueuePlace place)
+{
+	MemoryContext caller = MemoryContextSwitchTo(context);
+	HASH_SEQ_STATUS status;
+	Table	   *table;
+
+	hash_seq_init(&status, tables);
+	while ((table = hash_seq_search(&status)) != NULL)
+	{
+		char		oid[12];
+
+		if (memmem(message.data, message.len, oid, snprintf(oid, sizeof(oid), "%u", table->id)) == NULL)
+			continue;
+		table->described_at = place;
+		table->describers = list_append_unique_oid(table->describers, next_xid);
+	}
+	MemoryContextSwitchTo(caller);
+}
+
+static void
+note_begin(StringInfoData body)
+{
+	LogicalRepBeginData begin;
+
+	logicalrep_read_begin(&body, &begin);
+	next_xid = begin.xid;
+}
+
+static void
 note_commit(StringInfoData body, TkQueuePlace place)
 {
 	LogicalRepCommitData commit;
@@ -224,12 +256,16 @@ note_message(TkStreamMessage message, TkQueuePlace place)
 
 	if (kind == LOGICAL_REP_MSG_UPDATE)
 		note_update(body, place);
+	else if (kind == LOGICAL_REP_MSG_INSERT && tk_has_descriptions(message))
+		note_descriptions(message, place);
 	else if (kind == LOGICAL_REP_MSG_DELETE)
 		note_delete(body, place);
 	else if (kind == LOGICAL_REP_MSG_TRUNCATE)
 		note_truncation(body, place);
 	else if (kind == LOGICAL_REP_MSG_RELATION)
 		note_relation(body, place);
+	else if (kind == LOGICAL_REP_MSG_BEGIN)
+		note_begin(body);
 	else if (kind == LOGICAL_REP_MSG_COMMIT)
 		note_commit(body, place);
 	else if (message.len > 0 && message.data[0] == 'k')
@@ -257,6 +293,7 @@ begin_anew(void)
 	tables = hash_create("relay later tables", 16, &of_tables, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 	rows = hash_create("relay later rows", 16, &of_rows, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 	next_place = tk_taken_place;
+	next_xid = tk_streamed_xid;
 	last_commit_at = 0;
 	complete_until = InvalidXLogRecPtr;
 }
@@ -291,6 +328,9 @@ tk_find_later_changes(const TkUpdateMessage *update)
 	hash = hash_row(update->table, NULL, update);
 	row = hash_search(rows, &hash, HASH_FIND, NULL);
 	later.has_replaced = row == NULL || Max(row->replaced_at, find_table(update->table)->replaced_at) > tk_taken_place;
+	later.has_migration = find_table(update->table)->described_at > tk_taken_place;
+	later.has_own_migration = later.has_migration &&
+		list_member_oid(find_table(update->table)->describers, tk_streamed_xid);
 	later.has_commit = last_commit_at > tk_taken_place;
 	later.complete_until = complete_until;
 	return later;

@@ -32,6 +32,8 @@ typedef struct TkLaterChanges
 {
 	bool		has_replaced;	/* a change may have replaced one of the values, or the row, or the table's
 								 * columns */
+	bool		has_migration;	/* the table may have had one, during which the source needn't publish updates */
+	bool		has_own_migration;	/* ... in the UPDATE's own transaction */
 	bool		has_commit;		/* the queue has the whole rest of the UPDATE's transaction */
 	XLogRecPtr	complete_until; /* it has all later transactions that have committed before this position */
 } TkLaterChanges;

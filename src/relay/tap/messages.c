@@ -36,8 +36,6 @@
 #include "relay/tap/upstream.h"
 #include "slots/relay_writes.h"
 
-#define DESCRIPTIONS "\"descriptions\""
-
 /* The worker's feedback has 'r', the positions that it has received, flushed and applied, a time, and a request. */
 #define FEEDBACK_LEN 34
 #define FLUSHED_AT 9
@@ -85,12 +83,6 @@ check_last_change(void)
 	(void) tk_fit_change(table, unchecked.kind, unchecked.body);
 }
 
-static bool
-has_descriptions(TkStreamMessage message)
-{
-	return memmem(message.data, message.len, DESCRIPTIONS, strlen(DESCRIPTIONS)) != NULL;
-}
-
 /* A message may alter copies, and take long for that. */
 static TkApplying
 pass_own_message(TkStreamMessage message)
@@ -99,7 +91,7 @@ pass_own_message(TkStreamMessage message)
 	tk_close_catalog_connection();
 	tk_tidy_large_values();
 	tk_outdate_streamed_tables();
-	return has_descriptions(message) && tk_read_ahead(message) ? TK_APPLY_NOT : TK_APPLY;
+	return tk_has_descriptions(message) && tk_read_ahead(message) ? TK_APPLY_NOT : TK_APPLY;
 }
 
 /* An UPDATE that needs values of the source comes a second time, when the changes after it have been queued. */
@@ -131,7 +123,7 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 
 	if (id == message_table && tk_is_backlog)
 	{
-		if (has_descriptions(message))
+		if (tk_has_descriptions(message))
 			tk_note_backlog_descriptions(body);
 		return TK_APPLY_NOT;
 	}

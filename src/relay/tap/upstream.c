@@ -26,6 +26,8 @@
 #include "relay/tap/encoding.h"
 #include "relay/tap/upstream.h"
 
+#define DESCRIPTIONS "\"descriptions\""
+
 /* 'w', two positions and a time */
 #define HEADER_LEN 25
 
@@ -62,6 +64,12 @@ tk_open_message(TkStreamMessage message, StringInfo body)
 	body->len = body->maxlen = message.len;
 	body->cursor = HEADER_LEN + 1;
 	return message.data[HEADER_LEN];
+}
+
+bool
+tk_has_descriptions(TkStreamMessage message)
+{
+	return memmem(message.data, message.len, DESCRIPTIONS, strlen(DESCRIPTIONS)) != NULL;
 }
 
 TkStreamMessage
@@ -210,14 +218,15 @@ tk_read_stream(WalReceiverConn *conn, pgsocket *socket)
 
 /*
  * The source's keepalives are queued too.  Their positions lie after queued transactions, which the worker would
- * otherwise confirm before it has applied them.
+ * otherwise confirm before it has applied them.  A transaction of tk_read_ahead() must not touch the connection, which
+ * may have ended.
  */
 bool
 tk_queue_more(int64 deadline_us)
 {
 	bool		has_queued = false;
 
-	while (!has_ended && tk_count_queued_bytes() < MORE_BYTES)
+	while (!has_ended && !needs_commit && tk_count_queued_bytes() < MORE_BYTES)
 	{
 		pgsocket	socket;
 		TkStreamMessage message = receive_message(&socket);

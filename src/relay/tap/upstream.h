@@ -33,6 +33,9 @@ extern bool tk_is_backlog;
 /* Returns the kind of pgoutput's message, and in *body what follows it.  0: it is none, but a keepalive, say. */
 extern char tk_open_message(TkStreamMessage message, StringInfo body);
 
+/* May this change of the source's table of messages have descriptions? */
+extern bool tk_has_descriptions(TkStreamMessage message);
+
 /* Returns a keepalive that names no position.  With "asks" the worker answers the source. */
 extern TkStreamMessage tk_make_keepalive(bool asks);
 

@@ -14,6 +14,7 @@
 #include "utils/memutils.h"
 
 #include "base/clock.h"
+#include "base/failpoint.h"
 #include "base/process.h"
 #include "base/subtransaction.h"
 #include "registry/read_rate.h"
@@ -24,9 +25,9 @@
 #include "relay/tap/value_reads.h"
 
 #define LEAST_REST_MS 1000
-#define IDLE_MS 60000
+#define IDLE_MS TK_PAUSE(60000)
 
-/* A read has rows with about so many bytes on disk. */
+/* A read has rows with about so many bytes. */
 #define READ_BYTES (2 * 1024 * 1024)
 
 /* The stream doesn't wait for max_read_rate.  It goes without values while the reads are so far ahead of that rate. */

@@ -55,7 +55,7 @@ sub run_before_reads
 sub count_reads { return logged($source, qr/LOCK TABLE ONLY public\.$_[0] IN ACCESS SHARE MODE;/); }
 
 query($source, "CREATE TYPE mood AS ENUM ('calm'); CREATE TYPE note AS (mood mood, body text)");
-query($source, <<"SQL") foreach qw(docs filtered omitted sparing renamed);
+query($source, <<"SQL") foreach qw(docs filtered omitted sparing renamed behind rekeyed);
 CREATE TABLE $_ (id int PRIMARY KEY, views int, body text, secret text);
 ALTER TABLE $_ ALTER body SET STORAGE EXTERNAL, ALTER secret SET STORAGE EXTERNAL;
 INSERT INTO $_ SELECT g, 0, @{[ large('a') ]} FROM generate_series(1, 9) g;
@@ -66,7 +66,8 @@ CREATE TABLE many (tenant text, id int, views int, body text, PRIMARY KEY (tenan
 CREATE TABLE notes (id int PRIMARY KEY, views int, body note);
 ALTER TABLE many ALTER body SET STORAGE EXTERNAL;
 ALTER TABLE notes ALTER body SET STORAGE EXTERNAL;
-CREATE TABLE sized (id int PRIMARY KEY, views int, secret text, body int GENERATED ALWAYS AS (length(secret) * views) STORED);
+CREATE TABLE sized (id int PRIMARY KEY, views int, secret text, body int GENERATED ALWAYS AS (length(secret) * views) STORED,
+	nothing int GENERATED ALWAYS AS (nullif(length(secret), 5000)) STORED);
 ALTER TABLE sized ALTER secret SET STORAGE EXTERNAL;
 INSERT INTO sized VALUES (1, 1, @{[ large('a') ]});
 CREATE TABLE jobs (id int PRIMARY KEY, views int, body jsonb);
@@ -75,7 +76,7 @@ INSERT INTO jobs VALUES (1, 0, to_jsonb(@{[ large('a') ]}));
 INSERT INTO notes VALUES (1, 0, ('calm', @{[ large('a') ]}));
 SQL
 create_relay($relay, 'whole', $source);
-create_pipeline($relay, 'whole', tables => [qw(docs filtered omitted renamed many notes jobs sized)], options => { snapshot => 'none' });
+create_pipeline($relay, 'whole', tables => [qw(docs filtered omitted renamed many notes jobs sized behind rekeyed)], options => { snapshot => 'none' });
 query($relay, "SELECT kafka.set_table('whole', $_)")
   foreach q('filtered', '{"where": "id > 0"}'), q('omitted', '{"mask": {"body": "omit"}}'),
   q('renamed', '{"mask": {"secret": "omit"}}');
@@ -111,6 +112,14 @@ wait_until {
 } 'an exact value after a savepoint';
 pass('the stream proves the value of a subtransaction');
 
+run_before_reads('BEGIN; UPDATE rekeyed SET views = 1 WHERE id = 1; ALTER TABLE rekeyed DROP CONSTRAINT rekeyed_pkey; '
+	  . 'UPDATE rekeyed SET id = 10 - id; ALTER TABLE rekeyed ADD PRIMARY KEY (id); COMMIT');
+like(list_new('whole', 'rekeyed'), qr/^u1:a\+/, 'a migration in the same transaction may have hidden a later change');
+
+run_before_reads('BEGIN; UPDATE filtered SET views = 1 WHERE id = 8; '
+	  . 'ALTER TABLE filtered ALTER body TYPE text USING upper(body); COMMIT');
+like(list_new('whole', 'filtered'), qr/^u8:\? /, 'a rewrite in the same transaction leaves no exact value');
+
 run_before_reads('UPDATE renamed SET views = 1 WHERE id = 1',
 	'ALTER TABLE renamed RENAME body TO other; ALTER TABLE renamed RENAME secret TO body; ALTER TABLE renamed RENAME TO moved');
 like(list_new('whole', 'renamed'), qr/^u1:a\b/, 'a value is read by its number, and not from a hidden column with its name');
@@ -127,15 +136,15 @@ is(join(' ', map { $_->{op} . ':' . (ref $_->{after}{body} ? $_->{after}{body}{m
 	'u:? r:glad', 'a value that the copy can\'t take yet comes with the whole row');
 
 run_before_reads('UPDATE sized SET views = 0', 'UPDATE sized SET views = 2');
-like(list_new('whole', 'sized'), qr/^u1:0(\[.*\])? u1:10000$/, 'a generated column is computed with the value that was read');
+like(list_new('whole', 'sized'), qr/^u1:0(\[.*\])? u1:10000$/, 'generated columns are computed with the value that was read, also a NULL');
 
 run_before_reads('UPDATE jobs SET views = 1', 'DELETE FROM jobs');
 is(list_new('whole', 'jobs'), 'u1:"__debezium_unavailable_value" d1:', 'the placeholder of a json column is a JSON string');
 is(list_new($_, 'jobs'), 'u1:? d1:', "... but not in $_") foreach qw(whole_alike whole_sparing);
 
-my $locker = withhold_values($relay, $source, ['docs'], map { "UPDATE $_ SET views = 1 WHERE id = 7" } qw(docs filtered));
+my $locker = withhold_values($relay, $source, ['docs'], map { "UPDATE $_ SET views = 1 WHERE id = 7" } qw(docs behind));
 my $passed = '';
-wait_until { ($passed .= list_new('whole', 'filtered')) ne '' } 'the change behind the locked table';
+wait_until { ($passed .= list_new('whole', 'behind')) ne '' } 'the change behind the locked table';
 is($passed, 'u7:a', 'a locked table holds up no other');
 $locker->('COMMIT');
 catch_up($relay);

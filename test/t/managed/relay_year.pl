@@ -251,7 +251,7 @@ sub detach_partition
 	return (warned => ['visits partition_removed']);
 }
 
-# The lock keeps the relay from fetching a value whose placeholder is in Kafka.
+# If the lock comes before the tap's read, it keeps the relay from fetching a value whose placeholder is in Kafka.
 sub lost_volume
 {
 	my $holder = open_session($shop->source);
@@ -259,7 +259,7 @@ sub lost_volume
 
 	at_source("INSERT INTO documents (id, amount, body) VALUES ($id, 0, audit.body($id))");
 	$holder->('BEGIN', "UPDATE documents SET amount = 1 WHERE id = $id", 'COMMIT AND CHAIN', 'LOCK documents');
-	wait_until { $consumer->poll; $consumer->get_rows('documents')->{$id}{amount} } 'the placeholder';
+	wait_until { $consumer->poll; $consumer->get_rows('documents')->{$id}{amount} } 'the record';
 	lose_relay($shop->relay, $shop->source);
 	$holder->('COMMIT');
 	await_writes($shop->source);

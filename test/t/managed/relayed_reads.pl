@@ -69,8 +69,8 @@ SQL
 	# A read that meets its time limit is repeated.
 	my $repeated = logged($source, qr/ERROR: .*due to statement timeout/, $log);
 
-	# The relay reads the row of each UPDATE that has left a TOASTed value unchanged.
-	$reads -= query($node, "SELECT sum(n) FROM $table WHERE id % 10 = 0") if $table eq 'unstored';
+	# The relay reads the row of each UPDATE that has left a TOASTed value unchanged, and again if it was too early.
+	$reads -= query($node, "SELECT 2 * sum(n) FROM $table WHERE id % 10 = 0") if $table eq 'unstored';
 	cmp_ok($reads, '<=', (2 + $repeated) * $rows + 10, "$table: the repair has read the table at most twice");
 	like(verify($relay, 'reads', $table), qr/^equal: \d+ matching$/, "$table: a verification agrees");
 }
