@@ -59,7 +59,8 @@
 
 #define LIST_GENERATED \
 	"SELECT string_agg(\"table\"::text, ', ' ORDER BY \"table\"::text) FROM kafka.relay_table " \
-	"WHERE description ? 'generated' AND description ->> 'identity' = 'f' AND NOT description ? 'partitioning'"
+	"WHERE (description ? 'generated' OR description @? '$.columns.formula') AND description ->> 'identity' = 'f' " \
+	"AND NOT description ? 'partitioning'"
 
 #define LIST_OTHER_SLOTS \
 	"SELECT string_agg(slot_name, ', ' ORDER BY slot_name) FROM pg_replication_slots " \

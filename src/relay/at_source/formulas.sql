@@ -82,7 +82,7 @@ LANGUAGE plpgsql STABLE AS $$
 DECLARE
 	expression pg_attrdef;
 BEGIN
-	IF current_setting('server_version_num')::integer >= 180000
+	IF kafka_relay_NAME.publishes_generated()
 		OR NOT kafka_relay_NAME.has_option('generated_columns', '[true]')
 		OR NOT kafka_relay_NAME.has_option('computed_columns', '[true]')
 	THEN
