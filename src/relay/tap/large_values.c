@@ -201,21 +201,18 @@ tk_tidy_large_values(void)
 	tk_close_idle_value_reader();
 }
 
-/* The batch ends before a Relation message, after which the places of a table's columns may be others. */
-static void
-gather_batch(void)
+/*
+ * Makes a batch of the queued UPDATEs.  It ends before a Relation message, after which the places of a table's columns
+ * may be others.  Returns whether it has room for UPDATEs that are still to come.
+ */
+static bool
+fill_batch(void)
 {
 	TkQueuePlace next = tk_taken_place;
 	MemoryContext caller;
 	TkStreamMessage message;
+	bool		has_room = false;
 
-	if (batch_context == NULL)
-	{
-		batch_context = AllocSetContextCreate(TopMemoryContext, "relay batch", ALLOCSET_DEFAULT_SIZES);
-		reads_context = AllocSetContextCreate(TopMemoryContext, "relay values", ALLOCSET_DEFAULT_SIZES);
-	}
-	while (tk_queue_more(tk_get_next_value_read()) && tk_ms_until(tk_get_next_value_read()) > 0)
-		continue;
 	forget_batch();
 	caller = MemoryContextSwitchTo(batch_context);
 	while (list_length(batch) < BATCH_UPDATES && next - tk_taken_place < BATCH_BYTES)
@@ -224,7 +221,8 @@ gather_batch(void)
 		StringInfoData body = {0};
 		char		kind;
 
-		if (!tk_peek_queued(&next, &message) || (kind = tk_open_message(message, &body)) == LOGICAL_REP_MSG_RELATION)
+		has_room = !tk_peek_queued(&next, &message);
+		if (has_room || (kind = tk_open_message(message, &body)) == LOGICAL_REP_MSG_RELATION)
 			break;
 		if (kind == LOGICAL_REP_MSG_UPDATE)
 			tk_read_update_message(body, &update.message);
@@ -233,6 +231,24 @@ gather_batch(void)
 		pfree(message.data);
 	}
 	MemoryContextSwitchTo(caller);
+	return has_room;
+}
+
+/* A read costs the source the same for one row as for many.  So soon after a read, a small batch waits for more. */
+static void
+gather_batch(void)
+{
+	if (batch_context == NULL)
+	{
+		batch_context = AllocSetContextCreate(TopMemoryContext, "relay batch", ALLOCSET_DEFAULT_SIZES);
+		reads_context = AllocSetContextCreate(TopMemoryContext, "relay values", ALLOCSET_DEFAULT_SIZES);
+	}
+	(void) tk_queue_more(0);
+	if (!fill_batch() || tk_ms_until(tk_get_next_value_read()) == 0)
+		return;
+	while (tk_queue_more(tk_get_next_value_read()) && tk_ms_until(tk_get_next_value_read()) > 0)
+		continue;
+	(void) fill_batch();
 }
 
 /* Returns the UPDATE that the worker applies, or NULL if its message lacks no value. */

@@ -36,8 +36,9 @@
 /* A commit is in the stream before queries see it.  A read waits so long for that, and asks at growing intervals. */
 #define VISIBLE_MS 2000
 
-/* The source is left alone for three times as long as a read has taken, within this limit. */
-#define GATHER_US 20000
+/* The source is left alone for so many times as long as a read has taken, within this limit. */
+#define GATHER_FACTOR 30
+#define GATHER_US 100000
 
 /* The objects of release 2.0 and earlier lack "has_values". */
 #define ASK_FOR_PLAN \
@@ -187,7 +188,7 @@ run_read(TkValueRead *read, const char *sql)
 	for (int i = 0; i < read->rows.nrows * read->rows.ncolumns; i++)
 		bytes += read->rows.values[i] != NULL ? strlen(read->rows.values[i]) : 0;
 	tk_count_read_bytes(bytes, begun_us);
-	next_read_us = tk_now_us() + Min(3 * (tk_now_us() - begun_us), GATHER_US);
+	next_read_us = tk_now_us() + Min(GATHER_FACTOR * (tk_now_us() - begun_us), GATHER_US);
 }
 
 /* A snapshot that doesn't see the transaction could have older values than the change. */
