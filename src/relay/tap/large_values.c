@@ -55,8 +55,8 @@
 #define PROOF_MS 20
 
 /*
- * The columns of a copy are in the order of the Relation message.  A description that was inferred from such a message
- * may have guessed their numbers, and then the table is in doubt.
+ * Lists the name and the source's number of each column, and the table's file.  The list is empty while the table is in
+ * doubt and its description was inferred from a Relation message, because the numbers may then be guesses.
  */
 #define LIST_COLUMNS \
 	"SELECT c ->> 'name', c ->> 'number', description ->> 'file' " \
@@ -464,11 +464,13 @@ has_exact_values(const Update *update)
 	const Read *read = update->read;
 	bool		is_own_version = tk_int_at(read->at_source.rows, update->row, TK_VALUES_WRITER) == tk_streamed_xid;
 
+	if (!has_described_file(read))
+		return false;
 	for (;;)
 	{
 		TkLaterChanges later = tk_find_later_changes(&update->message);
 
-		if (!has_described_file(read) || later.has_replaced || later.has_own_migration || !later.has_commit)
+		if (later.has_replaced || later.has_own_migration || !later.has_commit)
 			return false;
 		if (is_own_version || (!later.has_migration && later.complete_until >= read->at_source.position))
 			return true;
@@ -521,7 +523,7 @@ fill_row(void *arg)
 }
 
 static bool
-has_only_own_types(const TkStreamedChange *change)
+lacks_only_builtin_types(const TkStreamedChange *change)
 {
 	for (int column = -1; (column = bms_next_member(change->unknown, column)) >= 0;)
 	{
@@ -550,7 +552,7 @@ tk_add_large_values(TkStreamedChange *change)
 	if (update->read == NULL || update->row < 0)
 		return;
 	change->has_later_values = !has_exact_values(update);
-	if (!change->has_later_values && has_only_own_types(change))
+	if (!change->has_later_values && lacks_only_builtin_types(change))
 		(void) fill_row(&filling);
 	else
 		(void) tk_try_subtransaction(fill_row, &filling);

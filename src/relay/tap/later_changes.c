@@ -161,13 +161,15 @@ note_update(StringInfoData body, TkQueuePlace place)
 	uint64		lacking = 0;
 	uint64		sent = 0;
 	uint64		hash;
+	uint64		old_hash;
 	Row		   *row;
 	bool		found;
 
 	tk_read_update_message(body, &update);
 	hash = hash_row(update.table, NULL, &update);
-	if (update.has_old && hash_row(update.table, &update.old, NULL) != hash)
-		note_departure(hash_row(update.table, &update.old, NULL), place);
+	old_hash = update.has_old ? hash_row(update.table, &update.old, NULL) : hash;
+	if (old_hash != hash)
+		note_departure(old_hash, place);
 	for (int i = 0; i < update.new.ncols; i++)
 		*(update.new.colstatus[i] == LOGICALREP_COLUMN_UNCHANGED ? &lacking : &sent) |= PLACE_BIT(i);
 	row = hash_search(rows, &hash, lacking != 0 ? HASH_ENTER : HASH_FIND, &found);
@@ -319,18 +321,19 @@ TkLaterChanges
 tk_find_later_changes(const TkUpdateMessage *update)
 {
 	TkLaterChanges later;
+	const Table *table;
 	uint64		hash;
 	const Row  *row;
 
 	if (next_place <= tk_taken_place)
 		begin_anew();
 	note_new_messages();
+	table = find_table(update->table);
 	hash = hash_row(update->table, NULL, update);
 	row = hash_search(rows, &hash, HASH_FIND, NULL);
-	later.has_replaced = row == NULL || Max(row->replaced_at, find_table(update->table)->replaced_at) > tk_taken_place;
-	later.has_migration = find_table(update->table)->described_at > tk_taken_place;
-	later.has_own_migration = later.has_migration &&
-		list_member_oid(find_table(update->table)->describers, tk_streamed_xid);
+	later.has_replaced = row == NULL || Max(row->replaced_at, table->replaced_at) > tk_taken_place;
+	later.has_migration = table->described_at > tk_taken_place;
+	later.has_own_migration = later.has_migration && list_member_oid(table->describers, tk_streamed_xid);
 	later.has_commit = last_commit_at > tk_taken_place;
 	later.complete_until = complete_until;
 	return later;
