@@ -14,6 +14,7 @@
 #include "base/process.h"
 #include "registry/read_rate.h"
 #include "relay/copy_rows.h"
+#include "relay/descriptions.h"
 #include "relay/ranges/applied.h"
 #include "relay/ranges/fetch.h"
 #include "relay/ranges/reads.h"
@@ -48,10 +49,6 @@
 	"set_config('statement_timeout', CASE q ->> 'limit' WHEN '1' THEN '0' ELSE '750' END, true), " \
 	SET_REQUEST("q", "%s") " " \
 	"FROM (VALUES (%s::jsonb, %s::oid)) v (q, relid), %s.begin_read(relid, %s::jsonb ->> 'reader', q) b"
-
-#define HAS_DIGESTS \
-	"SELECT jsonb_object_agg(concat(d ->> 'is', d ->> 'oid'), d -> 'digest') = $2 " \
-	"FROM kafka_relay_NAME.describe_table($1) d"
 
 /* The columns of BEGIN_READ */
 enum
@@ -91,9 +88,12 @@ find_bounds(TkRead *read, const char *call)
 static bool
 has_changed_since_meeting(const TkRead *read)
 {
-	return read->meeting != NULL &&
-		!tk_bool_at(tk_ask_source(tk_control, read->doubt->relay, HAS_DIGESTS,
-								  TK_ARGS(read->doubt->source_oid, read->digests)), 0, 0);
+	const char *digests;
+
+	if (read->meeting == NULL)
+		return false;
+	digests = tk_read_digests(tk_control, read->doubt->relay, read->doubt->source_oid);
+	return digests == NULL || strcmp(digests, read->digests) != 0;
 }
 
 /* Returns the answer of begin_read(), in a transaction that sees the first "applied" transactions of the relay. */
