@@ -118,7 +118,7 @@ $(SCRIPT)%.sql: sql/schema/begin.sql sql/migrations/%.sql Makefile
 # The library has the script that a relay runs at its source, as a string for each line.
 src/relay/source.o: src/relay/source.inc
 src/relay/source.inc: $(patsubst %,src/relay/at_source/%.sql,\
-		settings formulas schema messages types publishing identities siblings tables survey ranges values commands \
+		settings schema messages catalog publishing identities placements ranges values commands \
 		retention excluded triggers notes rights)
 	sed -e 's/[\\"?]/\\&/g' -e 's/.*/"&\\n",/' $^ >$@
 

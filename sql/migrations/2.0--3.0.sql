@@ -11,6 +11,12 @@ UPDATE kafka.relay SET options = options || '{"computed_columns": false}',
 	old_defaults = old_defaults || '{"computed_columns": false}'
 WHERE old_defaults IS NOT NULL;
 
+CREATE TABLE kafka.relay_placement (
+	source_oid oid PRIMARY KEY,
+	placement jsonb NOT NULL
+);
+ALTER TABLE kafka.relay_placement ENABLE ROW LEVEL SECURITY;
+
 CREATE TABLE kafka.excluded_table (
 	schema name NOT NULL,
 	"table" name NOT NULL,

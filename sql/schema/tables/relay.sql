@@ -93,6 +93,13 @@ CREATE INDEX ON kafka.relay_table ("table") WHERE doubt IS NOT NULL;
 CREATE INDEX relay_table_switches ON kafka.relay_table ("table") WHERE is_stored <> keeps_rows OR is_switching;
 ALTER TABLE kafka.relay_table ENABLE ROW LEVEL SECURITY;
 
+-- What the source's event triggers have said of a table's publication and parents, until the table's next description
+CREATE TABLE kafka.relay_placement (
+	source_oid oid PRIMARY KEY,
+	placement jsonb NOT NULL
+);
+ALTER TABLE kafka.relay_placement ENABLE ROW LEVEL SECURITY;
+
 -- What the lost relay has left at the source
 CREATE TABLE kafka.relay_lost_note (
 	note jsonb NOT NULL,

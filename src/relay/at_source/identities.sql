@@ -63,21 +63,9 @@ BEGIN
 	FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid
 	WHERE i.indrelid = relid AND i.indisunique AND i.indisvalid AND i.indimmediate AND NOT i.indisexclusion
 		AND i.indpred IS NULL AND i.indexprs IS NULL AND (i.indisprimary OR i.indisreplident OR takes_any)
-		AND i.indkey[:i.indnkeyatts - 1] <@ ARRAY(SELECT number FROM jsonb_to_recordset(
-			kafka_relay_NAME.describe_columns(relid)) a (number smallint, not_null boolean) WHERE not_null)
+		AND i.indkey[:i.indnkeyatts - 1] <@ kafka_relay_NAME.list_identifying_columns(relid)
 	ORDER BY NOT i.indisprimary, NOT i.indisreplident, NOT c.relispartition, i.indnkeyatts, c.oid
 	LIMIT 1;
-END $$;
-
--- Returns the name of an index that a hint can propose for a table without a replica identity, or NULL.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_spare_index(relid oid) RETURNS name LANGUAGE plpgsql STABLE AS $$
-BEGIN
-	IF (SELECT relkind FROM kafka_relay_NAME.read_class(relid)) = 'r'
-		AND kafka_relay_NAME.choose_publication(relid) = 'inserts'
-	THEN
-		RETURN (SELECT relname FROM kafka_relay_NAME.find_best_index(relid, true));
-	END IF;
-	RETURN NULL;
 END $$;
 
 -- Returns the end of ALTER TABLE ... REPLICA IDENTITY, or NULL if the table shall stay as it is.  NOTHING opts out.
@@ -136,7 +124,7 @@ BEGIN
 			FROM kafka_relay_NAME.choose_identity(relid) chosen WHERE chosen IS NOT NULL;
 			PERFORM kafka_relay_NAME.add_note(relid, 'p') WHERE provisional;
 		EXCEPTION WHEN OTHERS THEN
-			NULL;				-- the description has "awaits_identity", so the relay tries again
+			NULL;				-- the relay finds the table without its identity, and tries again
 		END;
 	END IF;
 END $$;
@@ -158,13 +146,13 @@ BEGIN
 	END IF;
 END $$;
 
--- A deferred trigger of the table "message".  The event trigger describes what it does.
+-- A deferred trigger of the table "message".  The event trigger then moves the table.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.give_at_commit() RETURNS trigger
 LANGUAGE plpgsql SECURITY DEFINER SET exit_on_error = off SET plpgsql.extra_errors = none AS $$
 BEGIN
 	IF tg_relid = 'kafka_relay_NAME.message'::regclass THEN
 		PERFORM kafka_relay_NAME.give_identity((d ->> 'oid')::oid)
-		FROM jsonb_array_elements(NEW.body -> 'descriptions') d WHERE d ? 'awaits_identity';
+		FROM jsonb_array_elements(NEW.body -> 'placements') d WHERE d ? 'awaits_identity';
 	END IF;
 	RETURN NULL;
 END $$;

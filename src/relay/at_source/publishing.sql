@@ -5,8 +5,8 @@
 -- transaction takes one that is free.  The kind "all" has all operations, and "inserts" has inserts and TRUNCATE.
 --
 -- PostgreSQL refuses the UPDATEs of a table that has lost its key until it has left "all".  If other migrations have
--- locked the publications, the table is lent REPLICA IDENTITY FULL instead.  It is described with its own identity, and
--- counts as misplaced.  So the relay leaves out its updates and deletes, tries the move again, and compares it
+-- locked the publications, the table is lent REPLICA IDENTITY FULL instead.  Its copy keeps the table's own identity, and
+-- it counts as misplaced.  So the relay leaves out its updates and deletes, tries the move again, and compares it
 -- afterwards.
 
 -- Returns the table's row in the relay's publications.  If it has several, one of the kind "all" counts.  The kind is
@@ -112,8 +112,8 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.choose_publication(relid oid) RETURN
 BEGIN
 	RETURN (
 		SELECT CASE WHEN relkind = 'r' AND CASE kafka_relay_NAME.find_own_identity(relid, relreplident)
-				WHEN 'd' THEN kafka_relay_NAME.describe_index(relid, true) -> 'deferrable' = 'false'
-				WHEN 'i' THEN kafka_relay_NAME.describe_index(relid, false) IS NOT NULL
+				WHEN 'd' THEN kafka_relay_NAME.has_identifying_index(relid, true)
+				WHEN 'i' THEN kafka_relay_NAME.has_identifying_index(relid, false)
 				WHEN 'f' THEN NOT kafka_relay_NAME.has_generated_identity(relid) END
 			THEN 'all' ELSE 'inserts' END
 		FROM kafka_relay_NAME.read_class(relid) WHERE relkind <> 'f' AND relpersistence = 'p');
@@ -233,7 +233,7 @@ BEGIN
 	EXECUTE format('LOCK TABLE ONLY %s IN SHARE MODE', relid::regclass);
 END $$;
 
--- Moves a table to a publication of the chosen kind, or with NULL out of all.  If that fails, its description shows it,
+-- Moves a table to a publication of the chosen kind, or with NULL out of all.  If that fails, its placement shows it,
 -- and the relay tries again.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.move_table(relid oid, chosen text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE

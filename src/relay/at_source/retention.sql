@@ -47,7 +47,7 @@ BEGIN
 	END LOOP;
 END $$;
 
--- A deferred trigger of the table "message".  It publishes a table that was set aside, and describes the table, because
+-- A deferred trigger of the table "message".  It publishes a table that was set aside, and places it anew, because
 -- pg_partman may have dropped its indexes or moved it to another schema.  The settings are those of follow_ddl().
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.return_at_commit() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp SET lock_timeout = '100ms' SET jit = off SET plan_cache_mode = force_generic_plan
@@ -71,9 +71,9 @@ BEGIN
 		WHERE m.id IS NOT NULL AND c.relfilenode = t.file
 			AND t.oid NOT IN (SELECT kafka_relay_NAME.list_locked('RowExclusiveLock'));
 	END IF;
-	PERFORM kafka_relay_NAME.announce(kafka_relay_NAME.add_descendants(ARRAY[t.oid]), '{}');
+	PERFORM kafka_relay_NAME.place_tables(kafka_relay_NAME.add_descendants(ARRAY[t.oid]));
 	RETURN NULL;
 EXCEPTION WHEN OTHERS THEN
-	RAISE LOG 'kafka_relay_NAME could not describe %: %', 'DETACH PARTITION', SQLERRM;
+	RAISE LOG 'kafka_relay_NAME could not follow %: %', 'DETACH PARTITION', SQLERRM;
 	RETURN NULL;
 END $$;

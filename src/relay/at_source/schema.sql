@@ -1,7 +1,7 @@
 -- schema.sql
 --	  The tables and the publications that a relay has at its source.
 
-COMMENT ON SCHEMA kafka_relay_NAME IS 'describes tables to a relay of transactional_kafka';
+COMMENT ON SCHEMA kafka_relay_NAME IS 'publishes tables for a relay of transactional_kafka';
 
 CREATE TABLE IF NOT EXISTS kafka_relay_NAME.message (body jsonb NOT NULL);
 CREATE TABLE IF NOT EXISTS kafka_relay_NAME.heartbeat (relay uuid NOT NULL, number bigint NOT NULL);
@@ -101,10 +101,11 @@ BEGIN
 	END LOOP;
 	IF kafka_relay_NAME.settings() -> 'set_replica_identity' <> 'false'
 		AND kafka_relay_NAME.settings() @> '{"event_triggers": true}'
-		AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = 'kafka_relay_NAME.message'::regclass AND tgname = 'give')
+		AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = 'kafka_relay_NAME.message'::regclass AND tgname = 'identify')
 	THEN
-		CREATE CONSTRAINT TRIGGER give AFTER INSERT ON kafka_relay_NAME.message INITIALLY DEFERRED FOR EACH ROW
-		WHEN (NEW.body @> '{"late": false, "descriptions": [{"awaits_identity": true}]}')
+		DROP TRIGGER IF EXISTS give ON kafka_relay_NAME.message;
+		CREATE CONSTRAINT TRIGGER identify AFTER INSERT ON kafka_relay_NAME.message INITIALLY DEFERRED FOR EACH ROW
+		WHEN (NEW.body @> '{"placements": [{"awaits_identity": true}]}')
 		EXECUTE FUNCTION kafka_relay_NAME.give_at_commit();
 	END IF;
 	IF NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = 'kafka_relay_NAME.message'::regclass AND tgname = 'aside')

@@ -82,7 +82,7 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.compose_match(settings jsonb) RETURN
 	FROM jsonb_array_elements(settings) s
 $$;
 
--- Puts settings() in force together with "claimed".  The age of matches() tells prepare_message() since when the
+-- Puts settings() in force together with "claimed".  The age of matches() tells mark_move() since when the
 -- patterns hold, so that function is replaced only for other patterns.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.enforce_settings(claimed jsonb) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE

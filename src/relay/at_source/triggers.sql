@@ -1,5 +1,5 @@
 -- triggers.sql
---	  The event triggers, which describe each table and type that DDL has changed.
+--	  The event triggers, which keep each table that DDL has changed in the right publication.
 --
 -- The triggers run in the application's transactions.  So they read no table but the catalogs, wait less than a second
 -- for a lock, and raise no error.
@@ -31,40 +31,27 @@ BEGIN
 	RETURN below;
 END $$;
 
--- PostgreSQL reports only the table that a command names.  Of the tables below it, a command has reached those with
--- catalog rows that are as young as this transaction, and those that it has made wanted or left without a key.
+-- Adds those descendants whose placement the command may have changed, because PostgreSQL reports only the table that a
+-- command names.  A table may have thousands of partitions, so one query passes over the usual ones: those that older
+-- transactions have attached and published, and that have a primary key and no generated column.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.add_descendants(tables oid[]) RETURNS oid[] LANGUAGE plpgsql STABLE AS $$
 DECLARE
-	below oid[] := kafka_relay_NAME.list_reachable(tables);
-	altered oid[];
-	others oid[];
+	of_all oid[] := ARRAY(SELECT oid FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_all[0-7]$');
 BEGIN
-	IF below = '{}' THEN
-		RETURN tables;
-	END IF;
-	SELECT array_agg(t) FILTER (WHERE is_young), array_agg(t) FILTER (WHERE NOT is_young) INTO altered, others FROM (
-		SELECT t, EXISTS (
-			SELECT FROM (
-				SELECT xmin FROM pg_class WHERE oid = t
-				UNION ALL SELECT xmin FROM pg_attribute WHERE attrelid = t AND attnum > 0
-				UNION ALL SELECT xmin FROM pg_inherits WHERE inhrelid = t
-				UNION ALL SELECT xmin FROM pg_index WHERE indrelid = t AND indisunique) r (writer)
-			WHERE age(writer) <= 0 AND kafka_relay_NAME.find_age(writer) <= 0 OFFSET 0)
-		FROM unnest(below) t OFFSET 0) b (t, is_young);
-	RETURN tables || altered
-		|| ARRAY(SELECT model FROM kafka_relay_NAME.list_models(others) WHERE kafka_relay_NAME.is_misplaced(model));
-END $$;
-
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.send_description(relid oid) RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-	PERFORM kafka_relay_NAME.send(
-		jsonb_build_object('descriptions', ARRAY(SELECT kafka_relay_NAME.describe_for_stream(relid))))
-	WHERE kafka_relay_NAME.is_wanted(relid);
+	RETURN tables || ARRAY(
+		SELECT t FROM unnest(kafka_relay_NAME.list_reachable(tables)) t
+		WHERE NOT EXISTS (
+			SELECT FROM pg_class c, pg_index i, pg_publication_rel r, pg_inherits h
+			WHERE t = c.oid AND t = i.indrelid AND t = r.prrelid AND t = h.inhrelid AND c.relreplident = 'd'
+				AND i.indisprimary AND i.indisvalid AND i.indimmediate AND r.prpubid = ANY (of_all)
+				AND age(r.xmin) > 0 AND age(h.xmin) > 0 AND NOT EXISTS (SELECT FROM pg_attribute
+					WHERE attrelid = t AND attnum = ANY (i.indkey) AND attgenerated <> '' OFFSET 0)
+			OFFSET 0));
 END $$;
 
 -- PostgreSQL refuses DROP NOT NULL for a column of the replica identity's index.  So a given index gives way to FULL
--- before the command, which needs the same lock.  The copy must do the same.  follow_command() chooses again.  An error
--- must not take the count of commands back.
+-- before the command, which needs the same lock.  follow_command() chooses again.  An error must not take
+-- the count of commands back.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.release_indexes(callers text) RETURNS void
 LANGUAGE plpgsql SET lock_timeout = '800ms' AS $$
 DECLARE
@@ -75,10 +62,9 @@ BEGIN
 	LOOP
 		PERFORM kafka_relay_NAME.set_identity(relid, 'FULL');
 		PERFORM kafka_relay_NAME.add_note(relid, 'r');
-		PERFORM kafka_relay_NAME.send_description(relid);
 	END LOOP;
 EXCEPTION WHEN OTHERS THEN
-	RAISE LOG 'kafka_relay_NAME could not describe %: %', 'ALTER TABLE', SQLERRM;
+	RAISE LOG 'kafka_relay_NAME could not follow %: %', 'ALTER TABLE', SQLERRM;
 END $$;
 
 -- "callers" is NULL unless the command is ALTER TABLE.
@@ -86,23 +72,19 @@ CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_command(callers text) RETURNS
 DECLARE
 	relations oid[];
 	created oid[];
-	types oid[];
-	composites oid[];
 	schemas oid[];
 	gives boolean := EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kafka_relay_NAME_pre');
 BEGIN
 	SELECT array_agg(objid) FILTER (WHERE classid = 'pg_class'::regclass AND (gives OR command_tag <> 'CREATE INDEX')),
 		array_agg(objid) FILTER (WHERE command_tag IN ('CREATE TABLE', 'CREATE TABLE AS', 'SELECT INTO')),
-		array_agg(objid) FILTER (WHERE classid = 'pg_type'::regclass AND command_tag LIKE 'ALTER %'),
 		array_agg(objid) FILTER (WHERE command_tag = 'ALTER SCHEMA')
-	INTO relations, created, types, schemas
+	INTO relations, created, schemas
 	FROM pg_event_trigger_ddl_commands()
 	WHERE command_tag ~ '^(CREATE|ALTER|SELECT) ' AND schema_name IS DISTINCT FROM 'pg_temp';
 	IF schemas IS NOT NULL THEN
 		relations := ARRAY(SELECT oid FROM pg_class WHERE relnamespace = ANY (schemas) AND relkind IN ('r', 'p', 'f'));
-		types := ARRAY(SELECT oid FROM pg_type WHERE typnamespace = ANY (schemas) AND typtype NOT IN ('b', 'p'));
 	END IF;
-	IF relations IS NULL AND types IS NULL THEN
+	IF relations IS NULL THEN
 		RETURN;
 	END IF;
 
@@ -120,34 +102,25 @@ BEGIN
 		relations := relations || ARRAY(SELECT kafka_relay_NAME.list_loosened(callers, false));
 	END IF;
 
-	-- ALTER TYPE reports a composite type as a relation, and not the tables OF that type, which CASCADE alters too.
-	composites := ARRAY(SELECT reltype FROM pg_class WHERE oid = ANY (relations) AND relkind = 'c');
-	relations := relations || ARRAY(
-		SELECT objid FROM pg_depend
-		WHERE refclassid = 'pg_type'::regclass AND refobjid = ANY (composites) AND classid = 'pg_class'::regclass
-			AND objsubid = 0);
-
-	-- ALTER INDEX ... ATTACH PARTITION completes a primary key.  ALTER SCHEMA locks none of its tables.
-	PERFORM kafka_relay_NAME.send(CASE WHEN schemas IS NULL THEN m ELSE m || '{"unlocked": true}' END)
-	FROM kafka_relay_NAME.prepare_message(
-		kafka_relay_NAME.add_descendants(
-			relations || ARRAY(SELECT indrelid FROM pg_index WHERE indexrelid = ANY (relations))),
-		types || composites, created, late => false) m;
+	-- ALTER INDEX ... ATTACH PARTITION completes a primary key.  ALTER SCHEMA locks none of its tables, so another
+	-- transaction may change their placements first.  It places only the tables that it has made wanted.
+	relations := kafka_relay_NAME.add_descendants(
+		relations || ARRAY(SELECT indrelid FROM pg_index WHERE indexrelid = ANY (relations)));
+	PERFORM kafka_relay_NAME.place_tables(ARRAY(SELECT r FROM unnest(relations) r
+		WHERE schemas IS NULL OR (kafka_relay_NAME.find_membership(r)).id IS NULL), created);
 END $$;
 
 -- A dropped index doesn't name its table, but this session has locked that table.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_drops() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
 	tables oid[];
-	types oid[];
 	altered oid[];
 	has_index boolean;
 BEGIN
 	SELECT array_agg(objid) FILTER (WHERE object_type IN ('table', 'foreign table')),
-		array_agg(objid) FILTER (WHERE object_type = 'type'),
 		array_agg(objid) FILTER (WHERE classid = 'pg_class'::regclass AND objsubid > 0),
 		bool_or(object_type = 'index')
-	INTO tables, types, altered, has_index
+	INTO tables, altered, has_index
 	FROM pg_event_trigger_dropped_objects()
 	WHERE NOT is_temporary;
 	IF has_index THEN
@@ -160,13 +133,11 @@ BEGIN
 	PERFORM kafka_relay_NAME.renumber_exclusions(NULL) WHERE tables IS NOT NULL;
 	PERFORM kafka_relay_NAME.forget_loans(t), kafka_relay_NAME.forget_identity(t), kafka_relay_NAME.forget_exclusion(t)
 	FROM unnest(tables) t;
-	PERFORM kafka_relay_NAME.announce_drops(tables, '{}');
-	PERFORM kafka_relay_NAME.announce(altered,
-		ARRAY(SELECT reltype FROM pg_class WHERE oid = ANY (altered) AND relkind = 'c'));
-	PERFORM kafka_relay_NAME.announce_drops('{}', types);
+	PERFORM kafka_relay_NAME.send(jsonb_build_object('gone', tables::bigint[])) WHERE tables IS NOT NULL;
+	PERFORM kafka_relay_NAME.place_tables(altered);
 END $$;
 
--- If somebody else takes a table out of a publication, its description says so, and the relay publishes it again.
+-- If somebody else takes a table out of a publication, its placement says so, and the relay publishes it again.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_publication() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
 	callers text;
@@ -178,7 +149,10 @@ BEGIN
 		WHERE object_type = 'publication relation' AND address_args[1] ~ '^kafka_relay_NAME_(all|inserts)[0-7]$'
 			AND callers !~ 'drop_from_publication'
 	LOOP
-		PERFORM kafka_relay_NAME.send_description(relid);
+		PERFORM kafka_relay_NAME.send(jsonb_build_object('placements', jsonb_build_array(jsonb_build_object(
+			'oid', relid::bigint, 'xid', pg_current_xact_id(), 'marks', '{}'::jsonb,
+			'publication', kafka_relay_NAME.state_publication(relid)))))
+		WHERE kafka_relay_NAME.is_wanted(relid);
 	END LOOP;
 END $$;
 
@@ -194,7 +168,7 @@ BEGIN
 	END IF;
 END $$;
 
--- If a description fails, the relay finds the difference when it next compares the catalogs.
+-- If this function fails, the relay finds the table misplaced when it next reads the catalog, and calls repeat().
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_ddl() RETURNS event_trigger LANGUAGE plpgsql SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp SET lock_timeout = '100ms' SET jit = off SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC SET extra_float_digits = 3
@@ -205,7 +179,7 @@ DECLARE
 BEGIN
 	GET DIAGNOSTICS callers = PG_CONTEXT;
 	IF callers ~ 'kafka_relay_\w+\.swap_identity\(oid'
-		OR callers ~ 'kafka_relay_NAME\.set_identity\(oid.*kafka_relay_NAME\.(prepare_message|release_indexes)\('
+		OR callers ~ 'kafka_relay_NAME\.set_identity\(oid.*kafka_relay_NAME\.(place_table|release_indexes)\('
 	THEN
 		RETURN;
 	ELSIF NOT EXISTS (SELECT FROM pg_publication WHERE pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$') THEN
@@ -214,7 +188,7 @@ BEGIN
 		PERFORM kafka_relay_NAME.count_command(callers);
 		PERFORM kafka_relay_NAME.release_indexes(callers);
 	ELSIF tg_tag IN ('ALTER TABLE', 'DROP INDEX') AND kafka_relay_NAME.is_retention(callers) THEN
-		-- The commands after the DETACH must not publish the table again.  The commit describes what they have done.
+		-- The commands after the DETACH must not publish the table again.  The commit publishes it.
 		IF tg_event = 'ddl_command_end' AND strpos(callers, ' DETACH PARTITION ') > 0 THEN
 			PERFORM kafka_relay_NAME.follow_command(callers);
 			PERFORM kafka_relay_NAME.set_aside(callers);
@@ -229,13 +203,8 @@ BEGIN
 		PERFORM kafka_relay_NAME.follow_operations();
 	END IF;
 EXCEPTION WHEN OTHERS THEN
-	RAISE LOG 'kafka_relay_NAME could not describe %: %', tg_tag, SQLERRM;
+	RAISE LOG 'kafka_relay_NAME could not follow %: %', tg_tag, SQLERRM;
 END $$;
-
--- Only the follow_ddl() of older versions calls these functions.
-DROP FUNCTION IF EXISTS kafka_relay_NAME.follow_command(), kafka_relay_NAME.release_indexes(),
-	kafka_relay_NAME.list_loosened(boolean), kafka_relay_NAME.find_asked_identity(oid),
-	kafka_relay_NAME.read_commands();
 
 -- Creates the event triggers, or drops them if the settings ask for none.  Given identities outlast their option, and
 -- so does their trigger.

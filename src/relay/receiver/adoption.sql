@@ -255,13 +255,16 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_warn_of_backlog(jsonb, pg_lsn) IS 'internal: warns of old changes that are left out';
 
 -- Ends the snapshots of a table that was created while the relay was lost, if the backlog has all its rows.  That is
--- so if a description in the backlog shows the table as empty and published, and equals the present description.
+-- so if the backlog shows the table as empty and published, and no later command can have changed a row outside the
+-- stream: the table still has that membership, its first file, and no column with a value for older rows.
 CREATE FUNCTION kafka.relay_spare_new_table(d jsonb) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT kafka.relay_set_snapshot(pipeline_id, "table", false)
 	FROM kafka.relay_table JOIN kafka.snapshot USING ("table") JOIN kafka.relay_heir USING (pipeline_id)
 	WHERE 'true' IN (d -> 'empty', d -> 'moved_empty', d -> 'attached_empty') AND d ? 'membership'
-		AND source_oid = (d ->> 'oid')::oid AND finished_at IS NULL AND description -> 'digest' = d -> 'digest'
+		AND source_oid = (d ->> 'oid')::oid AND finished_at IS NULL AND (description -> 'digest' = d -> 'digest'
+			OR (description -> 'membership', description -> 'file') = (d -> 'membership', d -> 'oid')
+				AND NOT description @? '$.columns.missing')
 		AND NOT EXISTS (SELECT FROM kafka.relay_lost_note WHERE note -> 'oid' = d -> 'oid')
 $$;
 COMMENT ON FUNCTION kafka.relay_spare_new_table(jsonb) IS 'internal: omits a snapshot whose rows are in the backlog';
@@ -280,7 +283,13 @@ DECLARE
 	copy regclass;
 	senders integer[];
 BEGIN
-	FOR d IN SELECT jsonb_array_elements(kafka.relay_expand_siblings(message) -> 'descriptions') LOOP
+	FOR d IN
+		SELECT jsonb_array_elements(kafka.relay_expand_siblings(message) -> 'descriptions')
+		UNION ALL
+		SELECT kafka.relay_place(jsonb_build_object('oid', p -> 'oid', 'xid', p -> 'xid'), p) || (p -> 'marks')
+			|| coalesce(p -> 'below' || '{"partitioning": {}}', '{}')
+		FROM jsonb_array_elements(message -> 'placements') p
+	LOOP
 		PERFORM kafka.relay_replay_detach(d) WHERE d ? 'partitions';
 		PERFORM kafka.relay_replay_attach(d) WHERE d ? 'bound';
 		PERFORM kafka.relay_spare_new_table(d);

@@ -51,17 +51,15 @@ COMMENT ON FUNCTION kafka.relay_inherit_lost(jsonb, jsonb[], text[]) IS
 
 -- Lists the rivals at each place of a message, whose columns numbers.sql has given these "numbers".
 --
--- Two things are taken on trust, unless a rival now has the name that the message shows at the place.  First, a message
--- that looks like the source's last description has the same columns, if an event trigger would have reported a change.
--- Second, a key column has no rival from outside the key, because a record can't be sent without its key.
-CREATE FUNCTION kafka.relay_list_rivals(relation jsonb, numbers integer[], earlier jsonb, later jsonb,
-	has_triggers boolean, OUT name text, OUT number integer, OUT rival integer, OUT rival_name text)
+-- One thing is taken on trust, unless a rival now has the name that the message shows at the place: a key column has no
+-- rival from outside the key, because a record can't be sent without its key.
+CREATE FUNCTION kafka.relay_list_rivals(relation jsonb, numbers integer[], earlier jsonb, later jsonb, OUT name text,
+	OUT number integer, OUT rival integer, OUT rival_name text)
 RETURNS SETOF record LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	WITH message AS MATERIALIZED (
 		SELECT names, reading, old_key, kafka.relay_list_identity(relation) AS key,
 			kafka.relay_list_identity(later) AS new_key,
-			old_key = ARRAY(SELECT n FROM unnest(names) n WHERE n = ANY (old_key)) AS has_old_key,
-			has_triggers AND NOT earlier ? 'reading' AND names = kafka.relay_list_columns(earlier) AS looks_reported
+			old_key = ARRAY(SELECT n FROM unnest(names) n WHERE n = ANY (old_key)) AS has_old_key
 		FROM kafka.relay_list_columns(relation) names, kafka.relay_recall_reading(earlier, '{}') reading,
 			LATERAL (SELECT ARRAY(SELECT c.name FROM jsonb_to_recordset(reading -> 'columns') c (name text, key boolean)
 				WHERE c.key)) k (old_key)
@@ -75,7 +73,7 @@ RETURNS SETOF record LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_c
 			CASE WHEN later ? 'dropped' THEN later || '{"columns": []}' ELSE later END, names) c
 	), places AS (
 		-- With REPLICA IDENTITY FULL a message shows no key.
-		SELECT p.*, looks_reported AND NOT is_name_taken AS is_reported, c.old_name = ANY (old_key) AND (
+		SELECT p.*, c.old_name = ANY (old_key) AND (
 			(p.name = ANY (key) AND c.new_name = ANY (new_key))
 			OR (p.name = c.old_name AND NOT is_name_taken AND (p.name = ANY (key) OR key = '{}'))) AS is_key
 		FROM message CROSS JOIN unnest(names, numbers) WITH ORDINALITY p (name, number, place)
@@ -85,14 +83,13 @@ RETURNS SETOF record LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_c
 					AND p.place BETWEEN o.first_place AND o.last_place)) t (is_name_taken))
 	SELECT p.name, p.number, c.number, c.new_name
 	FROM message, places p JOIN candidates c ON p.place BETWEEN c.first_place AND c.last_place AND c.number <> p.number
-	WHERE is_reported IS NOT TRUE AND (is_key IS NOT TRUE OR (c.old_name = ANY (old_key) AND NOT has_old_key))
+	WHERE is_key IS NOT TRUE OR (c.old_name = ANY (old_key) AND NOT has_old_key)
 $$;
-COMMENT ON FUNCTION kafka.relay_list_rivals(jsonb, integer[], jsonb, jsonb, boolean) IS
+COMMENT ON FUNCTION kafka.relay_list_rivals(jsonb, integer[], jsonb, jsonb) IS
 'internal: the other columns that fit the places of a Relation message';
 
 -- Returns the numbers of the columns whose values the tap must withhold.  "hidden" has the names that the copy hides.
-CREATE FUNCTION kafka.relay_list_uncertain(relation jsonb, numbers integer[], earlier jsonb, later jsonb, hidden text[],
-	has_triggers boolean)
+CREATE FUNCTION kafka.relay_list_uncertain(relation jsonb, numbers integer[], earlier jsonb, later jsonb, hidden text[])
 RETURNS integer[] LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	WITH secret (number) AS (
 		SELECT jsonb_array_elements(kafka.relay_recall_reading(earlier, hidden) -> 'hidden')::integer
@@ -101,7 +98,7 @@ RETURNS integer[] LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_cata
 		WHERE name = ANY (hidden))
 	SELECT ARRAY(
 		-- A partition's copy may have newer names than its description, by the message of another partition.
-		SELECT number FROM kafka.relay_list_rivals(relation, numbers, earlier, later, has_triggers)
+		SELECT number FROM kafka.relay_list_rivals(relation, numbers, earlier, later)
 		WHERE rival IN (TABLE secret) OR (rival_name = ANY (hidden) AND rival <= (earlier -> 'last_column')::integer)
 		UNION
 		-- A hidden column that the copy has lost by a wrong guess
@@ -110,7 +107,7 @@ RETURNS integer[] LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_cata
 		SELECT number FROM unnest(kafka.relay_list_columns(relation), numbers) p (name, number)
 		WHERE earlier -> 'doubted' ? name AND name <> ALL (kafka.relay_list_identity(relation)))
 $$;
-COMMENT ON FUNCTION kafka.relay_list_uncertain(jsonb, integer[], jsonb, jsonb, text[], boolean) IS
+COMMENT ON FUNCTION kafka.relay_list_uncertain(jsonb, integer[], jsonb, jsonb, text[]) IS
 'internal: the columns of a Relation message that may be hidden ones';
 
 -- Notes which columns are owed the masks of others.  "line" has the OIDs of a table and its ancestors, any of which may

@@ -38,20 +38,18 @@ $$;
 COMMENT ON FUNCTION kafka.relay_doubt(regclass[], text, integer, boolean, kafka.relay_doubt_kind) IS
 'internal: has copies compared with the source; NULL means all';
 
--- May the tap have put a value into the wrong column, by this late description or before it?  The tap follows each
--- Relation message, and relations.sql marks the result as "guessed" unless the catalog confirms it.  But after
--- DROP note and ADD note a message looks as before.  So the answer is also yes if one column is gone and another is
--- new.  And it is yes if a partition or child has a new column with a "missing" value: its copy gets the column from
--- the parent's copy, whose value for older rows may differ.
-CREATE FUNCTION kafka.relay_may_have_misread(earlier jsonb, received jsonb) RETURNS boolean
-LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT (received ? 'guessed' AND received -> 'columns' <> earlier -> 'columns') OR NOT (old @> new OR new @> old)
-		OR (received ? 'parents'
-			AND NOT old @> jsonb_path_query_array(received, '$.columns ? (exists (@.missing)).number'))
-	FROM jsonb_path_query_array(earlier, '$.columns.number') old,
-		jsonb_path_query_array(received, '$.columns.number') new
+-- Has a partition or child a new column whose older rows have another value than in its copy?  The copy gets the column
+-- from its parent's copy, whose "missing" value may be that of another partition.
+CREATE FUNCTION kafka.relay_has_other_missing(copy regclass, earlier jsonb, received jsonb) RETURNS boolean
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (
+		SELECT FROM jsonb_to_recordset(received -> 'columns') c (number integer, name name, missing text)
+			JOIN pg_attribute a ON a.attrelid = copy AND a.attname = c.name AND a.attinhcount > 0
+		WHERE kafka.relay_find_column(earlier, 'number', to_jsonb(number)) IS NULL AND c.missing IS NOT NULL
+			AND c.missing IS DISTINCT FROM array_to_string(a.attmissingval, ''))
 $$;
-COMMENT ON FUNCTION kafka.relay_may_have_misread(jsonb, jsonb) IS 'internal: whether a late migration raises a doubt';
+COMMENT ON FUNCTION kafka.relay_has_other_missing(regclass, jsonb, jsonb) IS
+'internal: whether a copy has inherited a wrong value for its older rows';
 
 -- Decides which doubt a description raises, from its arguments alone.  "why" is null if there is none.  is_filled and
 -- is_doubted: the copy's state before the description.
@@ -89,8 +87,10 @@ BEGIN
 			AND NOT earlier -> 'columns' @> jsonb_build_array(jsonb_build_object('number', c -> 'number')))
 	THEN
 		why := 'the source has rewritten it';
-	ELSIF is_late AND kafka.relay_may_have_misread(earlier, received) THEN
-		why := 'no event trigger has reported a migration';
+	END IF;
+	IF why IS NULL AND received ? 'guessed' THEN
+		why := 'a migration may have changed its rows';
+		kind := 'general';
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_doubt(jsonb, jsonb, boolean, boolean, boolean, boolean, boolean, boolean) IS

@@ -57,6 +57,15 @@ BEGIN
 			trusted_membership = CASE trusted_membership WHEN r.former THEN r.membership ELSE trusted_membership END
 		FROM jsonb_to_record(message -> 'returned') r (oid oid, former oid, membership bigint)
 		WHERE source_oid = r.oid AND (description ->> 'membership')::oid = r.former;
+		UPDATE kafka.relay_placement
+		SET placement = jsonb_set(placement, '{publication, membership}', message #> '{returned, membership}')
+		WHERE source_oid = (message #>> '{returned, oid}')::oid
+			AND placement #> '{publication, membership}' = message #> '{returned, former}';
+		RETURN;
+	ELSIF message ?| '{placements, gone}' THEN
+		PERFORM kafka.relay_follow_placement(p) FROM jsonb_array_elements(message -> 'placements') p;
+		PERFORM kafka.relay_note_gone(ARRAY(SELECT jsonb_array_elements_text(message -> 'gone')::oid));
+		PERFORM kafka.relay_note(0);
 		RETURN;
 	END IF;
 	PERFORM kafka.relay_follow_extensions(message -> 'descriptions');
@@ -73,10 +82,17 @@ BEGIN
 			IF received ? 'repeatable' THEN
 				received := kafka.relay_take_reliable(received, is_outdated);
 			END IF;
-			PERFORM kafka.relay_follow_table(received, message @> '{"late": true}') WHERE received IS NOT NULL;
+			IF message @> '{"late": true}' THEN
+				received := kafka.relay_take_placement(received);
+			END IF;
+			CONTINUE WHEN received IS NULL;
+			PERFORM kafka.relay_drop_gone(received);
+			PERFORM kafka.relay_follow_table(received - 'placed', message @> '{"late": true}' AND NOT received ? 'placed');
 		END IF;
 	END LOOP;
 	IF NOT message ? 'descriptions' THEN
+		DELETE FROM kafka.relay_placement
+		WHERE source_oid = ANY (ARRAY(SELECT jsonb_array_elements_text(nullif(message -> 'dropped_tables', 'null'))::oid));
 		IF message ? 'unwanted' THEN
 			PERFORM kafka.relay_keep_keys("table") FROM kafka.relay_table
 			WHERE source_oid = ANY (ARRAY(SELECT jsonb_array_elements_text(message -> 'dropped_tables')::oid));

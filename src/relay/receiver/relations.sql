@@ -16,14 +16,18 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_list_identity(jsonb) IS 'internal: the columns of a replica identity';
 
+-- Does a description have the replica identity of a Relation message?  While the source publishes only a table's
+-- inserts, its copy may lose its key, but takes none: the stream would lack its updates, and FULL may only be lent.
 CREATE FUNCTION kafka.relay_has_identity(description jsonb, relation jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT description ? 'inserts_only' OR (description -> 'identity' = relation -> 'identity'
-		AND kafka.relay_list_identity(description) = kafka.relay_list_identity(relation))
+	SELECT (description ? 'inserts_only' AND (key <> '{}' OR relation ->> 'identity' = 'f'))
+		OR (description -> 'identity' = relation -> 'identity' AND kafka.relay_list_identity(description) = key)
+	FROM kafka.relay_list_identity(relation) key
 $$;
 COMMENT ON FUNCTION kafka.relay_has_identity(jsonb, jsonb) IS 'internal: compares replica identities';
 
--- The OIDs below 10000 are the same on all servers.
+-- Does a message need no look at the catalog?  After DROP note and ADD note it looks as before, which matters only to a
+-- hidden column and to stored rows.  The OIDs below 10000 are the same on all servers.
 CREATE FUNCTION kafka.relay_trusts_relation(relation jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
@@ -39,7 +43,8 @@ BEGIN
 					AND (d -> 'type' = jsonb_build_object('oid', r -> 'type')
 						OR (a.atttypid = (r ->> 'type')::oid AND a.atttypid < 10000))) IS NOT TRUE)
 			AND kafka.relay_list_hidden("table") = '{}' AND NOT description @? '$.reading.hidden[*]'
-		FROM kafka.relay_table
+			AND NOT keeps_rows AND NOT EXISTS (SELECT FROM kafka.relay_placement p WHERE p.source_oid = t.source_oid)
+		FROM kafka.relay_table t
 		WHERE source_oid = (relation ->> 'oid')::oid AND EXISTS (SELECT FROM pg_class WHERE oid = "table"));
 END $$;
 COMMENT ON FUNCTION kafka.relay_trusts_relation(jsonb) IS 'internal: whether a Relation message shows nothing new';
@@ -91,8 +96,7 @@ RETURNS jsonb LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		|| CASE WHEN number = ANY (uncertain) THEN '{"uncertain": true}' ELSE '{}' END::jsonb ORDER BY place), '[]')
 	FROM kafka.relay_list_identity(relation) identity,
 		kafka.relay_number_columns(kafka.relay_list_columns(relation), earlier, later) numbers,
-		kafka.relay_list_uncertain(relation, numbers, earlier, later, hidden, catalog -> 'has_triggers' = 'true')
-			uncertain,
+		kafka.relay_list_uncertain(relation, numbers, earlier, later, hidden) uncertain,
 		ROWS FROM (jsonb_array_elements(relation -> 'columns'), jsonb_array_elements(catalog -> 'references'),
 			unnest(numbers)) WITH ORDINALITY c (r, reference, number, place),
 		kafka.relay_find_column(earlier, 'number', to_jsonb(number)) o (old),
@@ -147,11 +151,11 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_infer_table(jsonb, jsonb, jsonb, jsonb, text[]) IS
 'internal: the description of the table of a Relation message';
 
--- Does the catalog account for all that a message has shown?  Then the table has its old file, so no command has
--- rewritten a value, and each column has a type that one of the descriptions gives it.
+-- Does the catalog account for all that a message has shown?  Then no command has rewritten a value, and each column has
+-- a type that one of the descriptions gives it.
 CREATE FUNCTION kafka.relay_is_explained(inferred jsonb, earlier jsonb, later jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT (later -> 'file' = earlier -> 'file') IS TRUE AND NOT inferred @? '$.columns.uncertain' AND NOT EXISTS (
+	SELECT (later -> 'file' = earlier -> 'file' OR kafka.relay_keeps_values(earlier, later)) IS TRUE AND NOT EXISTS (
 		SELECT * FROM jsonb_to_recordset(inferred -> 'columns') c (number integer, type jsonb, typmod integer)
 		EXCEPT
 		SELECT * FROM jsonb_to_recordset((earlier -> 'columns') || (later -> 'columns'))
@@ -182,7 +186,9 @@ BEGIN
 		coalesce(twin -> 'number', to_jsonb(1600 + (c -> 'number')::integer)) number,
 		coalesce(kafka.relay_find_column(earlier, 'number', number), twin) own
 	WHERE twin IS NOT NULL OR is_partitioned;
-	IF is_partitioned AND inferred ? 'primary_key' AND inferred -> 'primary_key' IS DISTINCT FROM leaf -> 'primary_key' THEN
+	IF is_partitioned AND (inferred ? 'primary_key' OR earlier -> 'columns' = '[]')
+		AND inferred -> 'primary_key' IS DISTINCT FROM leaf -> 'primary_key'
+	THEN
 		inferred := jsonb_strip_nulls(inferred || jsonb_build_object('primary_key', leaf -> 'primary_key', 'columns',
 			ARRAY(SELECT CASE WHEN leaf -> 'primary_key' -> 'columns' @> (c -> 'name') THEN c || '{"not_null": true}'
 				ELSE c END FROM jsonb_array_elements(inferred -> 'columns') c)));
@@ -194,32 +200,38 @@ COMMENT ON FUNCTION kafka.relay_infer_ancestor(jsonb, jsonb, jsonb, jsonb, jsonb
 'internal: the description of an ancestor of the table of a Relation message';
 
 -- Returns the descriptions of a table and of its ancestors, these first: the copies' own, and those of the catalog.  A
--- new partition has begun with the columns of its root's copy, and has no stamp that could prove a name.  Computed
--- columns are set aside (computed.sql).
+-- new partition has begun with the columns of its root's copy.  Computed columns are set aside (computed.sql).
 CREATE FUNCTION kafka.relay_list_line(id jsonb, catalog jsonb, OUT copy regclass, OUT earlier jsonb, OUT later jsonb)
 RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+	waiting jsonb := (SELECT placement FROM kafka.relay_placement WHERE source_oid = id::bigint::oid);
 	root record;
 BEGIN
 	SELECT "table", kafka.relay_set_computed_aside(description) INTO copy, earlier
 	FROM kafka.relay_table WHERE source_oid = id::bigint::oid;
 	SELECT kafka.relay_set_computed_aside(d) INTO later
 	FROM jsonb_array_elements(catalog -> 'tables') d WHERE d -> 'oid' = id;
-	IF copy IS NULL AND (catalog -> 'wanted' @> id) IS NOT TRUE THEN
+	IF copy IS NULL AND (catalog -> 'wanted' @> id OR waiting ? 'publication') IS NOT TRUE THEN
 		RETURN;
 	END IF;
-	RETURN QUERY SELECT l.*
-		FROM jsonb_array_elements(coalesce(earlier, later) -> 'parents') p, kafka.relay_list_line(p, catalog) l;
+	earlier := kafka.relay_place(coalesce(earlier, kafka.relay_describe_new(later, waiting),
+		kafka.relay_describe_gone(id, catalog -> 'relation', waiting)), waiting);
+	IF waiting IS NOT NULL THEN
+		earlier := earlier - 'provisional' || jsonb_strip_nulls(jsonb_build_object('provisional', waiting #> '{marks, provisional}'));
+	END IF;
+	RETURN QUERY SELECT l.* FROM jsonb_array_elements(earlier -> 'parents') p, kafka.relay_list_line(p, catalog) l;
 	IF earlier IS NULL THEN
-		SELECT * INTO root FROM kafka.relay_list_line(later -> 'parents' -> 0, catalog) LIMIT 1;
-		earlier := (later - '{membership, steady}'::text[]) #- '{stamps, versions}'
-			|| '{"inserts_published": true}';
-		IF later ? 'bound' AND root.earlier -> 'columns' <> root.later -> 'columns' THEN
+		RETURN;
+	ELSIF copy IS NULL THEN
+		SELECT * INTO root FROM kafka.relay_list_line(earlier -> 'parents' -> 0, catalog) LIMIT 1;
+		IF earlier ? 'bound' AND later IS NULL AND root.copy IS NOT NULL THEN
+			earlier := earlier || kafka.relay_inherit_columns(root.earlier);
+		ELSIF earlier ? 'bound' AND root.earlier -> 'columns' <> root.later -> 'columns' THEN
 			earlier := earlier - '{primary_key, identity_index}'::text[]
 				|| jsonb_strip_nulls(jsonb_build_object('primary_key', root.earlier -> 'primary_key'))
 				|| kafka.relay_number_partition(root.earlier, root.later, later);
 		END IF;
-		IF later ? 'bound' AND root.earlier IS NOT NULL THEN
+		IF earlier ? 'bound' AND root.earlier IS NOT NULL THEN
 			earlier := earlier - 'computed' || kafka.relay_inherit_computed(root.earlier, root.later, later);
 		END IF;
 	END IF;
@@ -230,7 +242,8 @@ COMMENT ON FUNCTION kafka.relay_list_line(jsonb, jsonb) IS 'internal: the descri
 -- Alters the copies of a table and its ancestors, whose OIDs are "line", by their inferred descriptions.  A guess may
 -- drop the wrong column.  So a dropped hidden column gets its masks again if a later description brings it back.
 -- And if a guess drops a column of an ancestor, all tables below that ancestor are compared.
-CREATE FUNCTION kafka.relay_follow_inferred(line oid[], tables jsonb[], types jsonb[], hidden text[], is_guess boolean)
+CREATE FUNCTION kafka.relay_follow_inferred(line oid[], tables jsonb[], types jsonb[], hidden text[], is_unsure boolean,
+	is_guess boolean)
 RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	debts jsonb;
@@ -238,6 +251,8 @@ DECLARE
 BEGIN
 	IF is_guess THEN
 		tables := ARRAY(SELECT d || '{"guessed": true}' FROM unnest(tables) d);
+	END IF;
+	IF is_unsure THEN
 		SELECT jsonb_agg(jsonb_build_object('id', source_oid, 'number', c -> 'number', 'name', c -> 'name'))
 				FILTER (WHERE c ->> 'name' = ANY (hidden)),
 			array_agg(DISTINCT "table") FILTER (WHERE d -> 'oid' <> tables[cardinality(tables)] -> 'oid')
@@ -248,10 +263,11 @@ BEGIN
 		PERFORM kafka.relay_owe_masks(line, debts) WHERE debts IS NOT NULL;
 	END IF;
 	PERFORM kafka.relay_follow(jsonb_build_object('late', true, 'descriptions', types || tables));
-	PERFORM kafka.relay_doubt(kafka.relay_list_misfits(copy, NULL, NULL), 'no event trigger has reported a migration')
-	FROM unnest(altered) copy;
+	PERFORM kafka.relay_doubt(array_agg("table"), 'a migration may have changed its rows')
+	FROM unnest(altered) copy JOIN kafka.relay_table ON "table" = ANY (kafka.relay_list_misfits(copy, NULL, NULL))
+	WHERE is_guess OR keeps_rows HAVING count(*) > 0;
 END $$;
-COMMENT ON FUNCTION kafka.relay_follow_inferred(oid[], jsonb[], jsonb[], text[], boolean) IS
+COMMENT ON FUNCTION kafka.relay_follow_inferred(oid[], jsonb[], jsonb[], text[], boolean, boolean) IS
 'internal: alters copies by inferred descriptions';
 
 -- Returns whether a copy has changed.  A table without a copy is a new partition of a published table, or has left the
@@ -260,6 +276,7 @@ COMMENT ON FUNCTION kafka.relay_follow_inferred(oid[], jsonb[], jsonb[], text[],
 CREATE FUNCTION kafka.relay_follow_relation(relation jsonb, catalog jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+	waiting jsonb := (SELECT placement FROM kafka.relay_placement WHERE source_oid = (relation ->> 'oid')::oid);
 	line record;
 	leaf record;
 	inferred jsonb;
@@ -269,16 +286,18 @@ DECLARE
 	was_dropped boolean;
 	ids oid[];
 	is_changed boolean;
+	is_unsure boolean;
+	is_guess boolean;
 	rivals jsonb;
 BEGIN
 	DELETE FROM kafka.relay_table
 	WHERE source_oid = (relation ->> 'oid')::oid AND NOT EXISTS (SELECT FROM pg_class WHERE oid = "table");
 	was_dropped := FOUND;
 	SELECT array_agg(copy) AS copies, array_agg(earlier) AS earlier, array_agg(later) AS later INTO line
-	FROM kafka.relay_list_line(relation -> 'oid', catalog);
+	FROM kafka.relay_list_line(relation -> 'oid', catalog || jsonb_build_object('relation', relation));
 	SELECT * INTO leaf FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later)
 	WHERE earlier -> 'oid' = relation -> 'oid';
-	IF leaf.copy IS NULL AND NOT was_dropped AND catalog -> 'tables' -> -1 -> 'bound' IS NULL
+	IF leaf.copy IS NULL AND NOT was_dropped AND waiting -> 'link' IS NULL AND catalog -> 'tables' -> -1 -> 'bound' IS NULL
 		AND NOT catalog @> '{"never_detached": true}' AND EXISTS (
 			SELECT FROM kafka.relay_table WHERE description ? 'partitioning'
 				AND kafka.relay_list_columns(kafka.relay_set_computed_aside(description))
@@ -296,7 +315,9 @@ BEGIN
 	catalog := catalog || jsonb_build_object('references', kafka.relay_recall_names(catalog -> 'references', catalog),
 		'types', kafka.relay_recall_names(catalog -> 'types', catalog));
 	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy)) FROM unnest(line.copies) copy);
-	IF leaf.copy IS NULL AND leaf.later ? 'bound' AND line.later[1] IS NOT NULL THEN
+	IF leaf.copy IS NULL AND leaf.later IS NOT NULL AND (NOT leaf.earlier ? 'bound' OR line.copies[1] IS NULL) THEN
+		leaf.earlier := kafka.relay_keep_streamed_columns(leaf.earlier, leaf.later, kafka.relay_list_columns(relation));
+	ELSIF leaf.copy IS NULL AND leaf.later IS NOT NULL AND line.later[1] IS NOT NULL THEN
 		gone := ARRAY(SELECT c FROM jsonb_array_elements(line.earlier[1] -> 'columns') c
 			WHERE kafka.relay_find_column(line.later[1], 'number', c -> 'number') IS NULL);
 	END IF;
@@ -306,7 +327,7 @@ BEGIN
 	END IF;
 	leaf.earlier := kafka.relay_inherit_lost(leaf.earlier, line.earlier, hidden);
 	inferred := kafka.relay_infer_table(relation, catalog, leaf.earlier, leaf.later, hidden);
-	is_changed := inferred <> leaf.earlier OR leaf.copy IS NULL;
+	is_changed := inferred <> leaf.earlier OR leaf.copy IS NULL OR waiting IS NOT NULL;
 	ids := ARRAY(SELECT (d ->> 'oid')::oid FROM unnest(line.earlier) d);
 
 	-- A dropped table owes no masks.  In later messages a hidden column can only stand further left, and the tap
@@ -314,10 +335,18 @@ BEGIN
 	SELECT jsonb_agg(r) INTO rivals
 	FROM kafka.relay_list_rivals(relation,
 		ARRAY(SELECT (c -> 'number')::integer FROM jsonb_array_elements(inferred -> 'columns') c), leaf.earlier,
-		leaf.later, catalog -> 'has_triggers' = 'true') r
+		leaf.later) r
 	WHERE leaf.later IS NOT NULL;
+	whole := kafka.relay_put_computed_back(inferred, leaf.earlier, leaf.later);
+
+	-- A wrong guess puts values into the wrong columns of a stored copy.  Records have the names of the message in any
+	-- case, so without stored rows a guess matters only if it withholds a value.
+	is_unsure := rivals IS NOT NULL OR NOT kafka.relay_is_explained(inferred, leaf.earlier, leaf.later);
+	is_guess := EXISTS (SELECT FROM unnest(line.earlier || inferred) d WHERE d @? '$.columns.uncertain')
+		OR EXISTS (SELECT FROM jsonb_path_query(leaf.earlier, '$.computed.number') n
+			WHERE jsonb_path_query_array(leaf.later, '$.computed.number') @> n
+				AND kafka.relay_find_column(whole, 'number', n) IS NULL);
 	IF is_changed THEN
-		whole := kafka.relay_put_computed_back(inferred, leaf.earlier, leaf.later);
 		PERFORM kafka.relay_follow_inferred(ids, ARRAY(
 				SELECT kafka.relay_put_computed_back(d, l.earlier, l.later) - '{digest, empty, partitions}'::text[]
 					|| jsonb_build_object('reading', kafka.relay_recall_reading(l.earlier, hidden))
@@ -327,12 +356,11 @@ BEGIN
 			|| (whole - '{digest, empty}'::text[]
 				|| jsonb_build_object('reading', kafka.relay_recall_reading(leaf.earlier, hidden))),
 			ARRAY(SELECT t FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'type'), hidden,
-			is_guess => rivals IS NOT NULL OR NOT kafka.relay_is_explained(inferred, leaf.earlier, leaf.later)
-				OR EXISTS (SELECT FROM unnest(line.earlier) d WHERE d @? '$.columns.uncertain')
-				OR EXISTS (SELECT FROM jsonb_path_query(leaf.earlier, '$.computed.number') n
-					WHERE jsonb_path_query_array(leaf.later, '$.computed.number') @> n
-						AND kafka.relay_find_column(whole, 'number', n) IS NULL));
+			is_unsure OR is_guess, is_guess);
 	END IF;
+	PERFORM kafka.relay_doubt(ARRAY["table"], 'a migration may have changed its rows') FROM kafka.relay_table
+	WHERE source_oid = (relation ->> 'oid')::oid AND is_unsure AND keeps_rows AND leaf.later IS NOT NULL
+		AND (leaf.copy IS NOT NULL OR rivals IS NOT NULL) AND (doubt IS NULL OR is_changed);
 	PERFORM kafka.relay_mask_rivals(ids, (relation ->> 'oid')::oid, line.later, rivals) WHERE rivals IS NOT NULL;
 	RETURN is_changed;
 END $$;

@@ -301,6 +301,11 @@ BEGIN
 	PERFORM kafka.relay_subscribe(known."table", plan.applies) WHERE plan.applies IS NOT NULL;
 	PERFORM kafka.relay_warn_unpublished(known."table")
 	WHERE kafka.relay_is_published_late(known."table", known.description, received, is_late);
+	IF is_late AND NOT is_new AND received ? 'parents'
+		AND kafka.relay_has_other_missing(known."table", known.description, received)
+	THEN
+		received := received || '{"guessed": true}';
+	END IF;
 	judged := kafka.relay_forget_keyless(known, received);
 	IF known.is_supplied THEN
 		d := kafka.relay_choose_supplied_doubt(judged, received, is_late, is_new, plan.obstacle IS NOT NULL,

@@ -184,6 +184,12 @@ tk_relation_as_json(StringInfoData body, const Bitmapset *nullable)
 	return json->data;
 }
 
+const char *
+tk_read_table_catalog(StringInfoData message)
+{
+	return read_catalog(tk_relation_as_json(message, NULL));
+}
+
 void
 tk_follow_relation(StringInfoData message, const Bitmapset *nullable)
 {

@@ -22,4 +22,7 @@ extern void tk_close_catalog_connection(void);
 /* Returns the message as the receiver takes it. */
 extern const char *tk_relation_as_json(StringInfoData body, const Bitmapset *nullable);
 
+/* Returns what the source's catalog says today of a Relation message's table and types, as JSON. */
+extern const char *tk_read_table_catalog(StringInfoData message);
+
 #endif							/* TK_RELAY_TAP_RELATIONS_H */

@@ -18,6 +18,7 @@
 
 #include "own_catalog/rows.h"
 #include "relay/doubts.h"
+#include "relay/tap/changed_types.h"
 #include "relay/tap/relations.h"
 #include "relay/tap/streamed.h"
 #include "relay/tap/upstream.h"
@@ -141,6 +142,7 @@ map_to_copy(TkStreamedTable *table)
 		relation->nspname = pstrdup(tk_tapped_relay->prefix);
 		relation->relname = "message";
 	}
+	tk_find_changeable_types(table, relation);
 	tk_map_computed_columns(table->copy, relation, &table->computed, &table->uncertain);
 	if (tk_is_backlog && !table->fits_backlog)
 		relation->natts = 0;

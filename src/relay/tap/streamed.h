@@ -34,6 +34,9 @@ typedef struct TkStreamedTable
 	bool		differs;		/* ... and is known to have other keys */
 	Bitmapset  *uncertain;		/* the copy's columns that may get the values of a hidden column */
 
+	/* For changed_types.c: for each column of the Relation message its type, if ALTER TYPE can extend that; or NULL */
+	Oid		   *changeable;
+
 	/* For computed_values.c */
 	TkComputedColumns *computed;	/* NULL: the relay computes no column of the table */
 	Bitmapset  *from_copy;		/* the columns that the present change has computed with values of the copy */

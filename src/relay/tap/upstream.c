@@ -27,6 +27,7 @@
 #include "relay/tap/upstream.h"
 
 #define DESCRIPTIONS "\"descriptions\""
+#define PLACEMENTS "\"placements\""
 
 /* 'w', two positions and a time */
 #define HEADER_LEN 25
@@ -69,7 +70,8 @@ tk_open_message(TkStreamMessage message, StringInfo body)
 bool
 tk_has_descriptions(TkStreamMessage message)
 {
-	return memmem(message.data, message.len, DESCRIPTIONS, strlen(DESCRIPTIONS)) != NULL;
+	return memmem(message.data, message.len, DESCRIPTIONS, strlen(DESCRIPTIONS)) != NULL ||
+		memmem(message.data, message.len, PLACEMENTS, strlen(PLACEMENTS)) != NULL;
 }
 
 TkStreamMessage

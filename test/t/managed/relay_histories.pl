@@ -153,7 +153,7 @@ BEGIN
 			earlier, later, hidden);
 		numbers := find_numbers(inferred, kafka.relay_list_columns(inferred));
 		SELECT array_agg(number), array_agg(rival) INTO guessed, rivals
-		FROM kafka.relay_list_rivals(message, numbers, earlier, later, false) WHERE later IS NOT NULL;
+		FROM kafka.relay_list_rivals(message, numbers, earlier, later) WHERE later IS NOT NULL;
 
 		-- The steps of relay_follow_inferred() and relay_mask_rivals() on the copy's masks
 		IF rivals IS NOT NULL OR later IS NULL THEN

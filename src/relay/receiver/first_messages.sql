@@ -1,0 +1,51 @@
+-- first_messages.sql
+--	  Makes up the "earlier" description of a table whose first Relation message comes before any survey has seen it.
+--
+-- relations.sql infers a description from the message and from two others: one from before it, and the catalog's later
+-- one.  Here there is no earlier one, and the source may have migrated the table since, or even dropped it.
+
+-- Returns a description without columns for a table that the source has dropped, or NULL if its name is unknown.  Any
+-- bound fits a partitioned table whose key isn't "portable" (partitions.sql).
+CREATE FUNCTION kafka.relay_describe_gone(id jsonb, relation jsonb, placement jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_build_object('is', 'table', 'oid', id, 'schema', named -> 'schema', 'name', named -> 'name',
+			'logged', true, 'columns', '[]'::jsonb, 'last_column', 0, 'identity', 'd')
+		|| CASE WHEN id = relation -> 'oid' THEN '{}'
+			ELSE '{"partitioning": {"portable": false, "columns": [null]}}' END::jsonb
+	FROM (SELECT CASE WHEN id = relation -> 'oid' THEN relation ELSE placement -> 'below' END) n (named)
+	WHERE named IS NOT NULL
+$$;
+COMMENT ON FUNCTION kafka.relay_describe_gone(jsonb, jsonb, jsonb) IS 'internal: describes a dropped table';
+
+-- Takes the catalog's description back to the table's creation.  No stamp can prove a column's name.  And a table is
+-- created with its OID as its file, so any other file may be that of a rewrite after the message.
+CREATE FUNCTION kafka.relay_describe_new(later jsonb, placement jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN placement -> 'marks' ? 'empty' AND later -> 'file' NOT IN (later -> 'oid', '0')
+			THEN later - '{stamps, toast}'::text[] || jsonb_build_object('file', later -> 'oid')
+			ELSE later #- '{stamps, versions}' END
+		- '{membership, steady}'::text[] || '{"inserts_published": true}'
+$$;
+COMMENT ON FUNCTION kafka.relay_describe_new(jsonb, jsonb) IS 'internal: describes a table as it was created';
+
+-- Leaves such a description only the columns that the message has.  For example, the catalog has (id, total, note), and
+-- the message (id, total), so the copy gets "note" when the stream or a survey reaches its ADD COLUMN.  The "reading"
+-- has no columns, so each column that the table has ever had counts as a rival (ambiguity.sql).
+CREATE FUNCTION kafka.relay_keep_streamed_columns(earlier jsonb, later jsonb, names text[]) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT kafka.relay_replace_columns(earlier || '{"last_column": 0}', to_jsonb(ARRAY(
+			SELECT c FROM jsonb_array_elements(earlier -> 'columns') c WHERE (c -> 'number')::integer = ANY (numbers))))
+		|| jsonb_build_object('reading', kafka.relay_recall_reading(nothing, '{}'))
+	FROM CAST('{"columns": [], "last_column": 0}' AS jsonb) nothing,
+		kafka.relay_number_columns(names, nothing, later) numbers
+$$;
+COMMENT ON FUNCTION kafka.relay_keep_streamed_columns(jsonb, jsonb, text[]) IS
+'internal: the columns of a new table that its first Relation message has';
+
+-- Returns the earlier columns and key of a partition that the source has dropped: those of its root's copy.
+CREATE FUNCTION kafka.relay_inherit_columns(earlier_root jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_object_agg(key, value) FROM jsonb_each(earlier_root)
+	WHERE key IN ('columns', 'last_column', 'named_types', 'primary_key')
+$$;
+COMMENT ON FUNCTION kafka.relay_inherit_columns(jsonb) IS 'internal: the columns of a dropped partition';
