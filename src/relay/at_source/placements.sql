@@ -100,7 +100,7 @@ BEGIN
 		marks := marks || kafka_relay_NAME.mark_move(relid, former, late);
 	END IF;
 	RETURN jsonb_strip_nulls(jsonb_build_object('oid', relid::bigint, 'xid', pg_current_xact_id(), 'marks', marks,
-		'late', nullif(late, false),
+		'late', nullif(late AND was_misplaced, false),
 		'awaits_identity', nullif(NOT late AND kafka_relay_NAME.choose_identity(relid) IS NOT NULL, false),
 		'publication', CASE WHEN was_misplaced THEN kafka_relay_NAME.state_publication(relid) END,
 		'link', CASE WHEN NOT late THEN kafka_relay_NAME.state_link(relid) END,

@@ -52,7 +52,7 @@ COMMENT ON FUNCTION kafka.relay_inherit_lost(jsonb, jsonb[], text[]) IS
 -- Lists the rivals at each place of a message, whose columns numbers.sql has given these "numbers".
 --
 -- One thing is taken on trust, unless a rival now has the name that the message shows at the place: a key column has no
--- rival from outside the key, because a record can't be sent without its key.
+-- rival from outside the key, and is none there, because a record can't be sent without its key.
 CREATE FUNCTION kafka.relay_list_rivals(relation jsonb, numbers integer[], earlier jsonb, later jsonb, OUT name text,
 	OUT number integer, OUT rival integer, OUT rival_name text)
 RETURNS SETOF record LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
@@ -83,7 +83,8 @@ RETURNS SETOF record LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_c
 					AND p.place BETWEEN o.first_place AND o.last_place)) t (is_name_taken))
 	SELECT p.name, p.number, c.number, c.new_name
 	FROM message, places p JOIN candidates c ON p.place BETWEEN c.first_place AND c.last_place AND c.number <> p.number
-	WHERE is_key IS NOT TRUE OR (c.old_name = ANY (old_key) AND NOT has_old_key)
+	WHERE (is_key IS NOT TRUE AND c.number NOT IN (SELECT number FROM places WHERE is_key))
+		OR (c.old_name = ANY (old_key) AND NOT has_old_key)
 $$;
 COMMENT ON FUNCTION kafka.relay_list_rivals(jsonb, integer[], jsonb, jsonb) IS
 'internal: the other columns that fit the places of a Relation message';

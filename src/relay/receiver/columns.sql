@@ -263,6 +263,7 @@ BEGIN
 				EXECUTE step;
 			END LOOP;
 			-- A partitioned table refuses ONLY.
+			PERFORM kafka.relay_drop_keys_below(relid, c.name) WHERE c.not_null AND kind = 'p';
 			step := CASE WHEN c.not_null THEN 'DROP NOT NULL' ELSE 'SET NOT NULL' END;
 			EXECUTE CASE kind WHEN 'r' THEN format(alter_only, c.name, step)
 				ELSE format(command, 'ALTER', c.name, step) END;

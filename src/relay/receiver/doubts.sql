@@ -96,6 +96,13 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_choose_doubt(jsonb, jsonb, boolean, boolean, boolean, boolean, boolean, boolean) IS
 'internal: the doubt that a description raises';
 
+-- Returns the highest number of a column when the table's file was last read.  A Relation message shows no file.
+CREATE FUNCTION kafka.relay_find_last_read(description jsonb) RETURNS integer
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT coalesce(description #> '{reading, last_column}', description -> 'last_column')::integer
+$$;
+COMMENT ON FUNCTION kafka.relay_find_last_read(jsonb) IS 'internal: the last column that the catalog has shown';
+
 -- Does the catalog prove that no ALTER TABLE has rewritten a value between two descriptions?  Such a rewrite creates
 -- another TOAST table, and changes the stamps "columns" and "versions", which at_source/tables.sql explains.  Objects
 -- of version 1.7 give no "versions".  A new column without a "missing" value may have had one, or a computed default.
@@ -103,10 +110,10 @@ COMMENT ON FUNCTION kafka.relay_choose_doubt(jsonb, jsonb, boolean, boolean, boo
 CREATE FUNCTION kafka.relay_keeps_values(earlier jsonb, received jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT (NOT received ? 'repeatable' AND (received ->> 'last_column')::integer = (
-		SELECT (earlier ->> 'last_column')::integer + count(*) FROM (
+		SELECT kafka.relay_find_last_read(earlier) + count(*) FROM (
 			SELECT c FROM jsonb_array_elements(received -> 'columns') c WHERE c ? 'missing'
 			UNION ALL SELECT jsonb_array_elements(received -> 'generated_columns')) harmless
-		WHERE c -> 'number' > earlier -> 'last_column') AND (
+		WHERE (c -> 'number')::integer > kafka.relay_find_last_read(earlier)) AND (
 		(received -> 'toast' = earlier -> 'toast' AND received -> 'toast' <> '0')
 		OR received #> '{stamps, columns}' = earlier #> '{stamps, columns}'
 		OR starts_with(received #>> '{stamps, versions}', earlier #>> '{stamps, versions}'))) IS TRUE

@@ -156,3 +156,20 @@ BEGIN
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_add_keys(regclass, jsonb) IS 'internal: adds the keys of a copy';
+
+-- Drops the partitions' own keys that have a column, before their root makes it nullable.  The source has dropped these
+-- keys too, but the descriptions of the partitions come after that of their root.
+CREATE FUNCTION kafka.relay_drop_keys_below(root regclass, "column" text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	command text;
+BEGIN
+	FOR command IN
+		SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', p.relid, k.name)
+		FROM pg_partition_tree(root) p, kafka.relay_list_keys(p.relid) k
+		WHERE p.level > 0 AND NOT k.inherited AND k.index -> 'columns' ? "column"
+	LOOP
+		EXECUTE command;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_drop_keys_below(regclass, text) IS 'internal: drops the keys of partitions on a column';

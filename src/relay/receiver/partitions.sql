@@ -96,3 +96,63 @@ BEGIN
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_attach(regclass, regclass, jsonb) IS 'internal: attaches a copy to its parent';
+
+-- Makes a copy inherit from another.  The source's child may have nulls in a column that its parent has since made NOT
+-- NULL with ONLY.  Before version 18 INHERIT refuses that state, so the catalog hides it during the command.
+CREATE FUNCTION kafka.relay_inherit(child regclass, parent regclass) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	nullable name[] := ARRAY(
+		SELECT attname FROM pg_attribute c JOIN pg_attribute p USING (attname)
+		WHERE c.attrelid = child AND p.attrelid = parent AND p.attnotnull AND NOT c.attnotnull
+			AND current_setting('server_version_num')::integer < 180000);
+BEGIN
+	PERFORM kafka.relay_hand_down_not_null(child, ARRAY(
+		SELECT a.attname
+		FROM pg_constraint k JOIN pg_attribute a ON a.attrelid = parent AND k.conkey = ARRAY[a.attnum]
+		WHERE k.conrelid = parent AND k.contype = 'n' AND NOT k.connoinherit));
+	UPDATE pg_attribute SET attnotnull = true WHERE attrelid = child AND attname = ANY (nullable);
+	EXECUTE format('ALTER TABLE %s INHERIT %s', child, parent);
+	UPDATE pg_attribute SET attnotnull = false WHERE attrelid = child AND attname = ANY (nullable);
+END $$;
+COMMENT ON FUNCTION kafka.relay_inherit(regclass, regclass) IS 'internal: gives a copy a parent';
+
+-- Detaches a copy from each of its parents that isn't among those that it keeps.
+CREATE FUNCTION kafka.relay_leave_parents(copy regclass, kept regclass[]) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	command text;
+BEGIN
+	FOR command IN
+		SELECT CASE WHEN c.relispartition THEN format('ALTER TABLE %s DETACH PARTITION %s', i.inhparent::regclass, copy)
+			ELSE format('ALTER TABLE %s NO INHERIT %s', copy, i.inhparent::regclass) END
+		FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
+		WHERE i.inhrelid = copy AND i.inhparent <> ALL (kept::oid[])
+	LOOP
+		EXECUTE command;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_leave_parents(regclass, regclass[]) IS 'internal: detaches a copy from its parents';
+
+-- Detaches the copies that the field "partitions" of their parent lacks.  That list says nothing of a table whose
+-- ATTACH its snapshot hasn't seen, and a table that is "gone" will be dropped as a partition.  A detached table's own
+-- description must lose its parent, because a Relation message builds on that description.
+CREATE FUNCTION kafka.relay_detach_unlisted(parent regclass, received jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	copy regclass;
+BEGIN
+	FOR copy IN
+		UPDATE kafka.relay_table t
+		SET description = description - '{parents, bound, digest}'::text[] || kafka.relay_date_detach(description)
+		FROM pg_inherits i
+		WHERE t."table" = i.inhrelid AND i.inhparent = parent AND (t.description ? 'gone') IS NOT TRUE
+			AND t.source_oid NOT IN (SELECT jsonb_array_elements_text(received -> 'partitions')::oid)
+			AND (kafka.relay_has_seen(received, t.description ->> 'attached_by')
+				OR received -> 'unattached' @> to_jsonb(t.source_oid::bigint))
+		RETURNING t."table"
+	LOOP
+		PERFORM kafka.relay_leave_parents(copy, '{}');
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_detach_unlisted(regclass, jsonb) IS 'internal: detaches the copies of former partitions';

@@ -66,48 +66,40 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_take_placement(jsonb) IS 'internal: joins a description and a waiting placement';
 
--- Returns a partitioned table's field "below" if that detaches a copy, and otherwise {}.  A table that the field
--- doesn't list also ceases to wait for its ATTACH.
-CREATE FUNCTION kafka.relay_find_detached(placement jsonb) RETURNS jsonb
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	below jsonb := (placement -> 'below') - '{schema, name}'::text[] || jsonb_build_object('xid', placement -> 'xid');
-	listed oid[] := ARRAY(SELECT jsonb_array_elements_text(below -> 'partitions'));
-BEGIN
-	UPDATE kafka.relay_placement p SET placement = p.placement || '{"link": {}}'
-	WHERE p.placement #> '{link, parents, 0}' = relay_find_detached.placement -> 'oid'
-		AND source_oid NOT IN (SELECT unnest(listed)) AND kafka.relay_has_seen(below, p.placement ->> 'xid');
-
-	-- The partitions that the source has dropped are dropped here too, and not detached.
-	below := below || jsonb_build_object('partitions', (below -> 'partitions') || to_jsonb(ARRAY(
-		SELECT source_oid::bigint FROM kafka.relay_table WHERE description ? 'gone')));
-	RETURN CASE WHEN EXISTS (
-		SELECT FROM kafka.relay_table parent JOIN pg_inherits ON inhparent = parent."table"
-			JOIN kafka.relay_table t ON t."table" = inhrelid
-		WHERE parent.source_oid = (placement ->> 'oid')::oid AND t.source_oid NOT IN (SELECT unnest(listed)))
-		THEN below ELSE '{}' END;
-END $$;
-COMMENT ON FUNCTION kafka.relay_find_detached(jsonb) IS 'internal: what the placement of a parent detaches';
+-- Follows the list of partitions in a parent's placement.  A table that it lacks also ceases to wait for its ATTACH.
+CREATE FUNCTION kafka.relay_follow_below(parent jsonb, below jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	UPDATE kafka.relay_placement SET placement = placement || '{"link": {}}'
+	WHERE placement #> '{link, parents, 0}' = parent AND kafka.relay_has_seen(below, placement ->> 'xid')
+		AND source_oid NOT IN (SELECT jsonb_array_elements_text(below -> 'partitions')::oid);
+	SELECT kafka.relay_detach_unlisted("table", below) FROM kafka.relay_table WHERE source_oid = parent::bigint::oid;
+$$;
+COMMENT ON FUNCTION kafka.relay_follow_below(jsonb, jsonb) IS 'internal: detaches what a placement does not list';
 
 -- A copy follows a new publication and a DETACH at once, because these decide where its next change goes.
 CREATE FUNCTION kafka.relay_follow_placement(placement jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	id oid := placement ->> 'oid';
-	earlier jsonb := (SELECT description FROM kafka.relay_table
-		WHERE source_oid = id AND EXISTS (SELECT FROM pg_class WHERE oid = "table"));
-	below jsonb := CASE WHEN placement ? 'below' THEN kafka.relay_find_detached(placement) ELSE '{}' END;
-	received jsonb := kafka.relay_place(earlier,
-		CASE WHEN placement -> 'link' = '{}' THEN placement ELSE placement - 'link' END);
+	copy regclass;
+	earlier jsonb;
+	received jsonb;
 BEGIN
+	PERFORM kafka.relay_follow_below(placement -> 'oid', placement -> 'below' || (placement - 'below'))
+	WHERE placement ? 'below';
+	SELECT "table", description INTO copy, earlier FROM kafka.relay_table
+	WHERE source_oid = id AND EXISTS (SELECT FROM pg_class WHERE oid = "table");
 	IF earlier IS NULL THEN
 		PERFORM kafka.relay_keep_placement(placement);
 		RETURN;
 	END IF;
-	IF received <> earlier OR below <> '{}' THEN
-		PERFORM kafka.relay_follow_table(received - '{digest, empty, partitions}'::text[] || below
+	received := kafka.relay_place(earlier,
+		CASE WHEN placement -> 'link' = '{}' THEN placement ELSE placement - 'link' END);
+	IF received <> earlier THEN
+		PERFORM kafka.relay_leave_parents(copy, '{}') WHERE NOT received ? 'parents';
+		PERFORM kafka.relay_follow_table(received - '{digest, empty}'::text[]
 			|| (placement -> 'marks') - '{attached_empty, empty, provisional}'::text[]
-			|| jsonb_build_object('xid', placement -> 'xid'), placement ? 'late');
+			|| jsonb_build_object('is_placement', true, 'xid', placement -> 'xid'), placement ? 'late');
 	END IF;
 	IF kafka.relay_place(received, placement) <> received OR placement -> 'marks' ? 'provisional' <> earlier ? 'provisional'
 	THEN

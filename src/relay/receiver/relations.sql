@@ -20,7 +20,8 @@ COMMENT ON FUNCTION kafka.relay_list_identity(jsonb) IS 'internal: the columns o
 -- inserts, its copy may lose its key, but takes none: the stream would lack its updates, and FULL may only be lent.
 CREATE FUNCTION kafka.relay_has_identity(description jsonb, relation jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT (description ? 'inserts_only' AND (key <> '{}' OR relation ->> 'identity' = 'f'))
+	SELECT (description ? 'inserts_only'
+			AND (key <> '{}' OR (relation ->> 'identity' = 'f' AND kafka.relay_list_identity(description) = '{}')))
 		OR (description -> 'identity' = relation -> 'identity' AND kafka.relay_list_identity(description) = key)
 	FROM kafka.relay_list_identity(relation) key
 $$;
@@ -68,19 +69,26 @@ COMMENT ON FUNCTION kafka.relay_replace_columns(jsonb, jsonb) IS 'internal: a de
 -- A multirange or a row type is known by its name, which may be newer in the catalog than in the stream.  Its range or
 -- its table has an OID.
 CREATE FUNCTION kafka.relay_recall_names(types jsonb, catalog jsonb) RETURNS jsonb
-LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN RETURN (
 	SELECT coalesce(jsonb_agg(reference || coalesce((
-		SELECT t.description -> 'multirange'
-		FROM jsonb_array_elements(catalog -> 'types') r JOIN kafka.relay_type t ON t.source_oid = (r ->> 'oid')::oid
-		WHERE reference @> (r -> 'multirange')
-		UNION ALL
-		SELECT jsonb_build_object('schema', t.description -> 'schema', 'name', t.description -> 'name')
-		FROM jsonb_array_elements(catalog -> 'types') r
-			JOIN kafka.relay_table t ON t.source_oid = (r ->> 'row_of')::oid
-		WHERE (reference -> 'schema', reference -> 'name') = (r -> 'schema', r -> 'name')
-		LIMIT 1), '{}') ORDER BY place), '[]')
+			SELECT t.description -> 'multirange'
+			FROM jsonb_array_elements(catalog -> 'types') r JOIN kafka.relay_type t ON t.source_oid = (r ->> 'oid')::oid
+			WHERE reference @> (r -> 'multirange')
+			UNION ALL
+			SELECT jsonb_build_object('schema', t.description -> 'schema', 'name', t.description -> 'name')
+			FROM jsonb_array_elements(catalog -> 'types') r
+				JOIN kafka.relay_table t ON t.source_oid = (r ->> 'row_of')::oid
+			WHERE (reference -> 'schema', reference -> 'name') = (r -> 'schema', r -> 'name')
+			LIMIT 1), '{}')
+
+		-- The description of a type refers to further types, in "of" and in the "type" of each of its columns.
+		|| coalesce((
+			SELECT jsonb_object_agg(key, CASE key WHEN 'columns' THEN kafka.relay_recall_names(value, catalog)
+				ELSE kafka.relay_recall_names(jsonb_build_array(value), catalog) -> 0 END)
+			FROM jsonb_each(reference) WHERE key IN ('of', 'columns', 'type')), '{}') ORDER BY place), '[]')
 	FROM jsonb_array_elements(types) WITH ORDINALITY a (reference, place)
-$$;
+); END $$;
 COMMENT ON FUNCTION kafka.relay_recall_names(jsonb, jsonb) IS 'internal: gives types the names that the stream has';
 
 -- A type that the source has dropped since has the reference {}.  A new column without a value for the older rows may
@@ -121,7 +129,9 @@ RETURNS jsonb LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $
 DECLARE
 	names text[] := kafka.relay_list_columns(relation);
 	key text[] := kafka.relay_list_identity(relation);
-	part text := CASE relation ->> 'identity' WHEN 'd' THEN 'primary_key' ELSE 'identity_index' END;
+	identity jsonb := CASE WHEN earlier ? 'inserts_only' AND relation ->> 'identity' = 'f' THEN earlier
+		ELSE relation END -> 'identity';
+	part text := CASE identity #>> '{}' WHEN 'd' THEN 'primary_key' ELSE 'identity_index' END;
 	computed text[] := ARRAY(SELECT c ->> 'name' FROM jsonb_array_elements(earlier -> 'computed') c);
 	inferred jsonb;
 BEGIN
@@ -143,7 +153,7 @@ BEGIN
 	IF kafka.relay_has_identity(inferred, relation) THEN
 		RETURN inferred;
 	END IF;
-	inferred := inferred - 'identity_index' - part || jsonb_build_object('identity', relation -> 'identity');
+	inferred := inferred - 'identity_index' - part || jsonb_build_object('identity', identity);
 	RETURN CASE WHEN key = '{}' THEN inferred ELSE inferred || jsonb_build_object(part,
 		CASE WHEN later -> 'identity' = relation -> 'identity' AND kafka.relay_list_identity(later) = key
 			THEN later -> part ELSE jsonb_build_object('columns', key, 'deferrable', false) END) END;
@@ -216,8 +226,10 @@ BEGIN
 	END IF;
 	earlier := kafka.relay_place(coalesce(earlier, kafka.relay_describe_new(later, waiting),
 		kafka.relay_describe_gone(id, catalog -> 'relation', waiting)), waiting);
-	IF waiting IS NOT NULL THEN
-		earlier := earlier - 'provisional' || jsonb_strip_nulls(jsonb_build_object('provisional', waiting #> '{marks, provisional}'));
+	IF waiting -> 'marks' ? 'provisional' THEN
+		earlier := earlier - 'primary_key' || '{"provisional": true}';
+	ELSIF waiting IS NOT NULL THEN
+		earlier := earlier - 'provisional';
 	END IF;
 	RETURN QUERY SELECT l.* FROM jsonb_array_elements(earlier -> 'parents') p, kafka.relay_list_line(p, catalog) l;
 	IF earlier IS NULL THEN
@@ -270,6 +282,39 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_follow_inferred(oid[], jsonb[], jsonb[], text[], boolean, boolean) IS
 'internal: alters copies by inferred descriptions';
 
+-- Returns the OIDs of the other tables whose present descriptions a message needs: the parents that its table has at
+-- this place in the stream, and the table whose copy has the message's name.
+CREATE FUNCTION kafka.relay_list_related(relation jsonb) RETURNS bigint[]
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	WITH RECURSIVE line (id) AS (
+		SELECT (relation ->> 'oid')::bigint
+		UNION
+		SELECT jsonb_array_elements_text(coalesce(
+			(SELECT placement -> 'link' FROM kafka.relay_placement WHERE source_oid = id::oid),
+			(SELECT description FROM kafka.relay_table WHERE source_oid = id::oid)) -> 'parents')::bigint
+		FROM line)
+	SELECT ARRAY(TABLE line UNION SELECT source_oid::bigint FROM kafka.relay_table
+		WHERE "table" = to_regclass(format('%I.%I', relation ->> 'schema', relation ->> 'name')))
+$$;
+COMMENT ON FUNCTION kafka.relay_list_related(jsonb) IS 'internal: the tables that a Relation message concerns';
+
+-- Renames the copy whose name a message's table has taken, as the catalog says.  For example, the source renames orders
+-- to orders_2026, creates a new table orders, and writes to that.  Pipelines then see both commands in one transaction.
+CREATE FUNCTION kafka.relay_make_way(inferred jsonb, catalog jsonb) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	WITH holder AS (
+		UPDATE kafka.relay_table t
+		SET description = description - 'digest' || jsonb_build_object('schema', later -> 'schema', 'name', later -> 'name')
+		FROM jsonb_array_elements(catalog -> 'tables') later
+		WHERE "table" = to_regclass(format('%I.%I', inferred ->> 'schema', inferred ->> 'name'))
+			AND source_oid = (later ->> 'oid')::oid AND later -> 'oid' <> inferred -> 'oid'
+			AND (later -> 'schema', later -> 'name') <> (inferred -> 'schema', inferred -> 'name')
+			AND NOT kafka.relay_is_reserved((later ->> 'schema')::name)
+		RETURNING t."table", t.description)
+	SELECT kafka.relay_follow_name('TABLE', reltype, description) FROM holder JOIN pg_class ON oid = "table"
+$$;
+COMMENT ON FUNCTION kafka.relay_make_way(jsonb, jsonb) IS 'internal: renames the copy that has had a name';
+
 -- Returns whether a copy has changed.  A table without a copy is a new partition of a published table, or has left the
 -- patterns while a transaction was writing to it, or somebody has dropped its copy, or the relay has missed its
 -- description.  ../trouble.c knows the error by its code, and completes the hint.
@@ -297,7 +342,8 @@ BEGIN
 	FROM kafka.relay_list_line(relation -> 'oid', catalog || jsonb_build_object('relation', relation));
 	SELECT * INTO leaf FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later)
 	WHERE earlier -> 'oid' = relation -> 'oid';
-	IF leaf.copy IS NULL AND NOT was_dropped AND waiting -> 'link' IS NULL AND catalog -> 'tables' -> -1 -> 'bound' IS NULL
+	IF leaf.copy IS NULL AND NOT was_dropped AND waiting -> 'link' IS NULL AND NOT catalog -> 'tables' @? format(
+			'$[*] ? (@.oid == %s).bound', relation -> 'oid')::jsonpath
 		AND NOT catalog @> '{"never_detached": true}' AND EXISTS (
 			SELECT FROM kafka.relay_table WHERE description ? 'partitioning'
 				AND kafka.relay_list_columns(kafka.relay_set_computed_aside(description))
@@ -347,6 +393,7 @@ BEGIN
 			WHERE jsonb_path_query_array(leaf.later, '$.computed.number') @> n
 				AND kafka.relay_find_column(whole, 'number', n) IS NULL);
 	IF is_changed THEN
+		PERFORM kafka.relay_make_way(whole, catalog);
 		PERFORM kafka.relay_follow_inferred(ids, ARRAY(
 				SELECT kafka.relay_put_computed_back(d, l.earlier, l.later) - '{digest, empty, partitions}'::text[]
 					|| jsonb_build_object('reading', kafka.relay_recall_reading(l.earlier, hidden))

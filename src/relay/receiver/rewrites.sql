@@ -8,6 +8,17 @@
 -- Each field contains the copy's counter "doubts", and is valid only while that counter is unchanged.  So any other
 -- doubt cancels the field.  "known" is the copy's row in kafka.relay_table from before the description "received".
 
+-- Returns the numbers of the older columns whose stamps "versions" differ between two descriptions, or NULL if one of
+-- them has no stamps.  ALTER ... TYPE changes the stamp of its column.
+CREATE FUNCTION kafka.relay_list_rewritten(earlier jsonb, received jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT to_jsonb(ARRAY(SELECT n FROM generate_series(1, length(old) / 8) n
+		WHERE substr(old, 8 * n - 7, 8) <> substr(new, 8 * n - 7, 8)))
+	FROM (SELECT earlier #>> '{stamps, versions}', received #>> '{stamps, versions}') v (old, new)
+	WHERE old || new IS NOT NULL
+$$;
+COMMENT ON FUNCTION kafka.relay_list_rewritten(jsonb, jsonb) IS 'internal: the columns that a rewrite may have altered';
+
 -- Returns the field "rewrite" if rewrites are the only cause of the copy's doubt, and otherwise {}.  "why" is the doubt
 -- that the new description has raised, if any.
 --
@@ -27,11 +38,12 @@ BEGIN
 	END IF;
 
 	-- If the command has neither altered nor added a column, the new file has another cause, which is unknown.
-	IF received ? 'altered_columns' AND NOT is_late THEN
-		altered := to_jsonb(ARRAY(SELECT n FROM jsonb_array_elements(received -> 'altered_columns') n
-			WHERE n <= known.description -> 'last_column'));
-		altered := CASE WHEN altered <> '[]' OR received -> 'last_column' > known.description -> 'last_column'
-			THEN altered END;
+	altered := CASE WHEN received ? 'altered_columns' AND NOT is_late
+		THEN to_jsonb(ARRAY(SELECT n FROM jsonb_array_elements(received -> 'altered_columns') n
+			WHERE n <= known.description -> 'last_column'))
+		ELSE kafka.relay_list_rewritten(known.description, received) END;
+	IF altered = '[]' AND (received -> 'last_column')::integer <= kafka.relay_find_last_read(known.description) THEN
+		altered := NULL;
 	END IF;
 	RETURN (
 		SELECT jsonb_build_object('rewrite', jsonb_strip_nulls(jsonb_build_object('doubts', t.doubts, 'why', t.doubt,
@@ -47,7 +59,7 @@ CREATE FUNCTION kafka.relay_note_old_toasted(known kafka.relay_table, received j
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	without_new_columns jsonb := received - 'generated_columns'
-		|| jsonb_build_object('last_column', known.description -> 'last_column', 'columns', jsonb '[]');
+		|| jsonb_build_object('last_column', kafka.relay_find_last_read(known.description), 'columns', jsonb '[]');
 BEGIN
 	RETURN coalesce((
 		SELECT jsonb_build_object('old_toasted', t.doubts) FROM kafka.relay_table t

@@ -10,32 +10,10 @@ DECLARE
 	identity text := CASE received ->> 'identity' WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' ELSE 'NOTHING' END;
 	command text;
 	parent regclass;
-	detached regclass[];
 BEGIN
-	-- The list of partitions says nothing of a table whose ATTACH its snapshot hasn't seen.  A detached table's own
-	-- description must lose its parent, because a Relation message builds on that description.
-	IF received ? 'partitions' THEN
-		WITH unlisted AS (
-			UPDATE kafka.relay_table t
-			SET description = description - '{parents, bound, digest}'::text[] || kafka.relay_date_detach(description)
-			FROM pg_inherits i
-			WHERE t."table" = i.inhrelid AND i.inhparent = relid
-				AND t.source_oid NOT IN (SELECT jsonb_array_elements_text(received -> 'partitions')::oid)
-				AND (kafka.relay_has_seen(received, t.description ->> 'attached_by')
-					OR received -> 'unattached' @> to_jsonb(t.source_oid::bigint))
-			RETURNING t."table")
-		SELECT array_agg("table") INTO detached FROM unlisted;
-	END IF;
+	PERFORM kafka.relay_detach_unlisted(relid, received) WHERE received ? 'partitions';
+	PERFORM kafka.relay_leave_parents(relid, CASE WHEN earlier -> 'bound' <> received -> 'bound' THEN '{}' ELSE parents END);
 	FOR command IN
-		SELECT CASE WHEN c.relispartition
-			THEN format('ALTER TABLE %s DETACH PARTITION %s', i.inhparent::regclass, relid)
-			ELSE format('ALTER TABLE %s NO INHERIT %s', relid, i.inhparent::regclass) END
-		FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
-		WHERE i.inhrelid = relid
-			AND (i.inhparent <> ALL (parents::oid[]) OR earlier -> 'bound' <> received -> 'bound')
-		UNION ALL
-		SELECT format('ALTER TABLE %s DETACH PARTITION %s', relid, t) FROM unnest(detached) t
-		UNION ALL
 		-- A key whose column is renamed stays, because it is found among the columns under its old name.
 		SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', relid, k.name)
 		FROM kafka.relay_list_keys(relid) k
@@ -84,11 +62,7 @@ BEGIN
 			PERFORM kafka.relay_hand_down_not_null(relid, NULL);
 			PERFORM kafka.relay_attach(parent, relid, received);
 		ELSE
-			PERFORM kafka.relay_hand_down_not_null(relid, ARRAY(
-				SELECT a.attname
-				FROM pg_constraint k JOIN pg_attribute a ON a.attrelid = parent AND k.conkey = ARRAY[a.attnum]
-				WHERE k.conrelid = parent AND k.contype = 'n' AND NOT k.connoinherit));
-			EXECUTE format('ALTER TABLE %s INHERIT %s', relid, parent);
+			PERFORM kafka.relay_inherit(relid, parent);
 		END IF;
 	END LOOP;
 END $$;
@@ -238,7 +212,7 @@ RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	UPDATE kafka.relay_table t
 	SET description = received - '{attached_empty, missing_types, moved, moved_empty, succeeds, written}'::text[]
-			- '{altered_columns, guessed, published_before, repeatable, snapshot, unattached, xid}'::text[]
+			- '{altered_columns, guessed, is_placement, published_before, repeatable, snapshot, unattached, xid}'::text[]
 			|| notes,
 		obstacle = reason, obstacle_hint = hint,
 		doubt = CASE WHEN received -> 'logged' = 'false' THEN NULL ELSE doubt END,
@@ -293,7 +267,9 @@ BEGIN
 	IF NOT is_new AND known.description IS NULL THEN
 		masks := kafka.relay_list_renamed_masks(known."table", kafka.relay_add_inherited(plan.shape));
 	END IF;
-	known := kafka.relay_shape_copy(known, kafka.relay_add_inherited(plan.shape), plan.obstacle IS NOT NULL);
+	IF NOT received ? 'is_placement' THEN
+		known := kafka.relay_shape_copy(known, kafka.relay_add_inherited(plan.shape), plan.obstacle IS NOT NULL);
+	END IF;
 	PERFORM kafka.relay_hide_renamed(masks) WHERE masks IS NOT NULL;
 	PERFORM kafka.relay_give_owed_masks(known.description -> 'owed_masks', received)
 	WHERE known.description ? 'owed_masks';

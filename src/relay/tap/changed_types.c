@@ -8,6 +8,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "catalog/pg_enum.h"
 #include "catalog/pg_type.h"
 #include "libpq/pqformat.h"
@@ -20,13 +21,17 @@
 #include "relay/tap/changed_types.h"
 #include "relay/tap/relations.h"
 
-/* PostgreSQL tells the type and the label only in this message, which settings.c keeps in English. */
-#define NO_LABEL "invalid input value for enum "
+/* A change needs at most so many corrections of types. */
+#define CORRECTIONS_MAX 100
 
 typedef struct Value
 {
-	Oid			type;
+	const TkStreamedTable *table;
+	AttrNumber	column;			/* of the copy */
 	char	   *text;
+	const char *failure;		/* the message with which the column's type refuses the text */
+	const char *type;			/* the catalog's description of the type that is being tried as the cause */
+	bool		is_corrected;
 } Value;
 
 /* Is this type, or that of its elements, one whose values ALTER TYPE can extend? */
@@ -49,14 +54,21 @@ tk_find_changeable_types(TkStreamedTable *table, const LogicalRepRelation *relat
 	table->changeable = NULL;
 	for (int i = 0; i < relation->natts && OidIsValid(table->copy); i++)
 	{
-		Oid			type = get_atttype(table->copy, get_attnum(table->copy, relation->attnames[i]));
+		AttrNumber	column = get_attnum(table->copy, relation->attnames[i]);
+		Oid			type = get_atttype(table->copy, column);
 
 		if (type < FirstNormalObjectId || !can_change(type))
 			continue;
 		if (table->changeable == NULL)
-			table->changeable = MemoryContextAllocZero(TopMemoryContext, relation->natts * sizeof(Oid));
-		table->changeable[i] = getBaseType(type);
+			table->changeable = MemoryContextAllocZero(TopMemoryContext, relation->natts * sizeof(AttrNumber));
+		table->changeable[i] = column;
 	}
+}
+
+static Oid
+get_type(const Value *value)
+{
+	return getBaseType(get_atttype(value->table->copy, value->column));
 }
 
 static bool
@@ -66,54 +78,70 @@ parse_value(void *arg)
 	Oid			function;
 	Oid			parameter;
 
-	getTypeInputInfo(value->type, &function, &parameter);
+	getTypeInputInfo(get_type(value), &function, &parameter);
 	(void) OidInputFunctionCall(function, value->text, parameter, -1);
 	return true;
 }
 
-/* Returns the error of a value that its type refuses, or NULL.  A plain label needs no subtransaction. */
-static const ErrorData *
-try_value(Value value)
+/* Returns the message with which the column's type refuses a value, or NULL.  A plain label needs no subtransaction. */
+static const char *
+find_failure(Value *value)
 {
-	if (strlen(value.text) < NAMEDATALEN &&
-		SearchSysCacheExists2(ENUMTYPOIDNAME, ObjectIdGetDatum(value.type), CStringGetDatum(value.text)))
+	const ErrorData *error;
+
+	if (strlen(value->text) < NAMEDATALEN &&
+		SearchSysCacheExists2(ENUMTYPOIDNAME, ObjectIdGetDatum(get_type(value)), CStringGetDatum(value->text)))
 		return NULL;
-	return tk_try_subtransaction(parse_value, &value);
+	error = tk_try_subtransaction(parse_value, value);
+	return error != NULL ? error->message : NULL;
+}
+
+/* Alters one type as the failure suggests.  Returns false, to roll that back, if the value still fails in that way. */
+static bool
+correct_type(void *arg)
+{
+	Value	   *value = (Value *) arg;
+	const char *failure;
+
+	(void) tk_relay_query("SELECT kafka.relay_follow_value($1::oid, $2, $3::jsonb)",
+						  TK_ARGS(psprintf("%u", value->table->copy), value->failure, value->type));
+
+	/* PostgreSQL would refuse a label until the transaction that has added it commits. */
+	AtEOXact_Enum();
+	CommandCounterIncrement();
+	failure = find_failure(value);
+	value->is_corrected = failure == NULL || strcmp(failure, value->failure) != 0;
+	return value->is_corrected;
 }
 
 /*
- * Alters the relay's types until they accept the value, one label at a time.  If the catalog doesn't explain the value,
- * the change fails later, with an error that names its column.
+ * Returns whether a type was altered for the value.  No error tells which composite type has failed, so each type of
+ * the table is tried.  If none explains the value, the change fails later, with an error that names its column.
  */
-static void
-admit_value(TkStreamedTable *table, Value value)
+static bool
+admit_value(Value value)
 {
-	const char *catalog = NULL;
-	const char *last_message = "";
-	const ErrorData *error;
+	TkTextRows	types;
 
-	while ((error = try_value(value)) != NULL && strcmp(error->message, last_message) != 0)
+	if ((value.failure = find_failure(&value)) == NULL)
+		return false;
+	types = tk_relay_query("SELECT kafka.relay_list_suspects($1::oid, $2::jsonb)",
+						   TK_ARGS(psprintf("%u", get_type(&value)), tk_read_table_catalog(value.table->relation)));
+	for (int i = 0; i < types.nrows && !value.is_corrected; i++)
 	{
-		bool		lacks_label = strncmp(error->message, NO_LABEL, strlen(NO_LABEL)) == 0;
-
-		if (catalog == NULL)
-			catalog = tk_read_table_catalog(table->relation);
-		(void) tk_relay_query("SELECT kafka.relay_follow_value($1::oid, $2, $3::jsonb -> 'types')",
-							  TK_ARGS(psprintf("%u", table->copy),
-									  lacks_label ? error->message + strlen(NO_LABEL) : NULL, catalog));
-
-		/* PostgreSQL would refuse a label until the transaction that has added it commits. */
-		AtEOXact_Enum();
-		tk_outdate_streamed_tables();
-		last_message = error->message;
+		value.type = tk_text_at(types, i, 0);
+		(void) tk_try_subtransaction(correct_type, &value);
 	}
+	return value.is_corrected;
 }
 
-/* After the table's id, a change has one or two rows.  Each has its kind, its number of columns, and their values. */
-void
-tk_follow_changed_types(TkStreamedTable *table, StringInfoData body)
+/*
+ * Returns whether a type was altered for a value of the change.  After the table's id, a change has one or two rows.
+ * Each has its kind, its number of columns, and their values.
+ */
+static bool
+admit_change(const TkStreamedTable *table, StringInfoData body)
 {
-	tk_join_transaction();
 	(void) pq_getmsgint(&body, 4);
 	while (body.cursor < body.len)
 	{
@@ -123,19 +151,31 @@ tk_follow_changed_types(TkStreamedTable *table, StringInfoData body)
 		ncolumns = (int) pq_getmsgint(&body, 2);
 		for (int i = 0; i < ncolumns; i++)
 		{
-			int			len;
+			Value		value = {.table = table,.column = table->changeable[i]};
 			const char *text;
+			int			len;
 
 			if (pq_getmsgbyte(&body) != LOGICALREP_COLUMN_TEXT)
 				continue;
 			len = (int) pq_getmsgint(&body, 4);
 			text = pq_getmsgbytes(&body, len);
-			if (OidIsValid(table->changeable[i]))
-			{
-				Value		value = {table->changeable[i], pnstrdup(text, len)};
-
-				admit_value(table, value);
-			}
+			if (value.column == InvalidAttrNumber || bms_is_member(value.column, table->uncertain))
+				continue;
+			value.text = pnstrdup(text, len);
+			if (admit_value(value))
+				return true;
 		}
+	}
+	return false;
+}
+
+void
+tk_follow_changed_types(TkStreamedTable *table, StringInfoData body)
+{
+	tk_join_transaction();
+	for (int i = 0; i < CORRECTIONS_MAX && table->changeable != NULL && admit_change(table, body); i++)
+	{
+		tk_outdate_streamed_tables();
+		(void) tk_get_streamed_table(table->id);
 	}
 }

@@ -140,10 +140,7 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 	if (is_skipped || table->is_ignored || (table->inserts_only && kind != LOGICAL_REP_MSG_INSERT))
 		return TK_APPLY_NOT;
 	if (table->changeable != NULL && !tk_is_backlog)
-	{
 		tk_follow_changed_types(table, body);
-		table = tk_get_streamed_table(id);
-	}
 	body = tk_add_computed_values(table, kind, body);
 	if (table->is_supplied)
 		tk_note_supplied_change(table);

@@ -50,6 +50,23 @@ tk_outdate_streamed_tables(void)
 	generation++;
 }
 
+/*
+ * A migration that precedes all changes of its transaction commits by itself, so that pipelines see it before them, as
+ * they do in the source.  That commit doesn't move the origin.  After a crash the message comes again, and fits.
+ */
+static void
+follow_relation(StringInfoData body)
+{
+	bool		is_first = !TransactionIdIsValid(GetTopTransactionIdIfAny());
+
+	tk_follow_relation(body, NULL);
+	if (is_first && TransactionIdIsValid(GetTopTransactionIdIfAny()))
+	{
+		tk_relay_commit();
+		tk_outdate_streamed_tables();
+	}
+}
+
 void
 tk_note_relation(StringInfo body)
 {
@@ -77,7 +94,7 @@ tk_note_relation(StringInfo body)
 		table->fits_backlog = tk_bool_at(tk_relay_query("SELECT kafka.relay_fits_backlog($1::jsonb)",
 														TK_ARGS(tk_relation_as_json(*body, NULL))), 0, 0);
 	else
-		tk_follow_relation(*body, NULL);
+		follow_relation(*body);
 }
 
 /* A verification compares copies against which nothing speaks, so their TOASTed values count as right. */

@@ -34,8 +34,8 @@ typedef struct TkStreamedTable
 	bool		differs;		/* ... and is known to have other keys */
 	Bitmapset  *uncertain;		/* the copy's columns that may get the values of a hidden column */
 
-	/* For changed_types.c: for each column of the Relation message its type, if ALTER TYPE can extend that; or NULL */
-	Oid		   *changeable;
+	/* For changed_types.c: for each column of the Relation message the copy's, if ALTER TYPE can extend its type */
+	AttrNumber *changeable;		/* NULL: the table has no such column */
 
 	/* For computed_values.c */
 	TkComputedColumns *computed;	/* NULL: the relay computes no column of the table */
