@@ -20,3 +20,25 @@ CREATE TABLE kafka.excluded_table (
 );
 CREATE INDEX ON kafka.excluded_table ("table");
 ALTER TABLE kafka.excluded_table REPLICA IDENTITY FULL, ENABLE ROW LEVEL SECURITY;
+
+CREATE TABLE kafka.relay_reading (
+	place bigint PRIMARY KEY,
+	heartbeat bigint NOT NULL,
+	snapshot text NOT NULL,
+	kind text NOT NULL,
+	source_oid oid NOT NULL,
+	ancestry oid[] NOT NULL,
+	signature text,
+	message jsonb NOT NULL,
+	is_overdue boolean NOT NULL,
+	is_discarded boolean NOT NULL DEFAULT false
+);
+COMMENT ON TABLE kafka.relay_reading IS 'internal: the migrations that a relay has yet to follow';
+ALTER TABLE kafka.relay_reading ENABLE ROW LEVEL SECURITY;
+
+CREATE TABLE kafka.relay_streamed (
+	source_oid oid PRIMARY KEY,
+	xid bigint NOT NULL
+);
+COMMENT ON TABLE kafka.relay_streamed IS 'internal: what a relay''s readings of the catalog must not undo';
+ALTER TABLE kafka.relay_streamed ENABLE ROW LEVEL SECURITY;

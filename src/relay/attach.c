@@ -25,6 +25,7 @@
 #include "relay/catalog_position.h"
 #include "relay/claim.h"
 #include "relay/copies.h"
+#include "relay/descriptions.h"
 #include "relay/readiness.h"
 #include "relay/source.h"
 #include "relay/supply/wipe.h"
@@ -40,21 +41,45 @@
 	"CREATE OPERATOR CLASS %1$s.any_row_ops FOR TYPE integer USING btree " \
 	"AS OPERATOR 3 %1$s.===, FUNCTION 1 btint4cmp(integer, integer)"
 
-/* list_objects() would describe each table. */
-#define WANTED_TABLES "(SELECT oid FROM pg_class WHERE CASE WHEN relkind IN ('r', 'p', 'f') " \
-	"THEN kafka_relay_NAME.is_wanted(oid) END ORDER BY kafka_relay_NAME.count_ancestors(oid), oid) w (id)"
+#define NAME_DATABASE \
+	"SELECT split_part(kafka_relay_NAME.name_history(), '.', 1) || '.' || oid FROM pg_database " \
+	"WHERE datname = current_database()"
+
+/* The source's types of the kinds that the relay creates itself.  A copied type stays even if no table uses it. */
+#define LIST_TYPES \
+	"SELECT ARRAY(SELECT t.oid FROM pg_type t LEFT JOIN pg_class c ON c.oid = typrelid " \
+	"WHERE t.oid >= 16384 AND (typtype IN ('e', 'd', 'r') OR relkind = 'c'))"
+
+/* The next three take the facts of the source's catalog. */
+#define LIST_UNPUBLISHED \
+	"SELECT id FROM CAST($1 AS jsonb) facts, unnest(kafka.relay_list_wanted(facts)) id " \
+	"WHERE kafka.relay_is_misplaced(facts, facts -> ('table' || id))"
 
 #define LIST_NAMES \
-	"SELECT split_part(kafka_relay_NAME.name_history(), '.', 1) || '.' || " \
-	"(SELECT oid FROM pg_database WHERE datname = current_database()), " \
-	"coalesce(jsonb_agg(jsonb_build_object('kind', kind, 'id', id::bigint, 'schema', nspname, 'name', name)), '[]') " \
-	"FROM (SELECT 'table', id, relnamespace, relname FROM " WANTED_TABLES " JOIN pg_class ON oid = id UNION ALL " \
-	"SELECT 'type', oid, typnamespace, typname FROM pg_type WHERE CASE WHEN oid >= 16384 AND typarray <> 0 " \
-	"THEN kafka_relay_NAME.refer_to_type(oid) ? 'oid' END) o (kind, id, schema, name) " \
-	"JOIN pg_namespace n ON n.oid = schema"
+	"SELECT coalesce(jsonb_agg(jsonb_build_object('kind', kind, 'id', id::bigint, " \
+	"'schema', facts #> ARRAY[kind || id, 'schema'], 'name', facts #> ARRAY[kind || id, 'name'])), '[]') " \
+	"FROM CAST($1 AS jsonb) facts, LATERAL (SELECT 'table', unnest(kafka.relay_list_wanted(facts)) UNION ALL " \
+	"SELECT 'type', id FROM unnest($2::oid[]) id WHERE kafka.relay_refer_to_type(facts, id) ? 'oid') o (kind, id)"
+
+#define DESCRIBE_WANTED \
+	"SELECT jsonb_build_object('descriptions', ARRAY(SELECT d || '{\"altered\": true}' " \
+	"FROM kafka.relay_describe_table(facts, id) d)) " \
+	"FROM CAST($1 AS jsonb) facts, unnest(kafka.relay_list_wanted(facts)) id"
 
 /* So many copies are created in one transaction. */
 #define COPIES_AT_ONCE 20
+
+static const char message_shapes[] =
+#include "relay/queries/message_shapes.inc"
+;
+
+/* The source's catalog as of one position of the stream */
+typedef struct Catalog
+{
+	const char *cluster;		/* the cluster and the database, in which its OIDs hold */
+	const char *types;			/* the result of LIST_TYPES */
+	const char *facts;
+} Catalog;
 
 static DefElem *
 make_option(char *name, const char *value)
@@ -179,10 +204,10 @@ detach_copies(const TkRelay *relay, const char *renews_since, bool has_same_hist
 static void
 publish_tables(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	tables = tk_ask_source(source, relay, "SET synchronous_commit = off; SELECT 'table', id FROM "
-									   WANTED_TABLES " WHERE kafka_relay_NAME.is_misplaced(id)", TK_NO_ARGS);
+	TkTextRows	tables = tk_relay_query(LIST_UNPUBLISHED, TK_ARGS(tk_read_all_facts(source, relay, "{}")));
 
-	tk_ask_for_descriptions(source, relay, tables);
+	(void) tk_source_query(source, "SET synchronous_commit = off", TK_NO_ARGS);
+	tk_ask_for_publishing(source, relay, tables);
 }
 
 /* In another cluster or database the OIDs and the numbers of columns are others, so only names tell. */
@@ -236,21 +261,30 @@ keep_truncated_keys(const char *message)
 						  "AND EXISTS (SELECT FROM pg_inherits WHERE inhrelid = t.\"table\")", TK_ARGS(message));
 }
 
-/* The source's transaction sees the catalog as of one position, so the stream goes on from these descriptions. */
+/* reader: a connection whose transaction sees the catalog as of one position. */
+static Catalog
+read_catalog(TkSource *reader, const TkRelay *relay)
+{
+	Catalog		catalog;
+
+	catalog.cluster = tk_text_at(tk_ask_source(reader, relay, NAME_DATABASE, TK_NO_ARGS), 0, 0);
+	catalog.types = tk_text_at(tk_source_query(reader, LIST_TYPES, TK_NO_ARGS), 0, 0);
+	catalog.facts = tk_read_all_facts(reader, relay, catalog.types);
+	return catalog;
+}
+
+/* Makes the copies agree with the catalog, so that the stream can go on from its position. */
 static void
-follow_catalog(TkSource *source, const TkRelay *relay)
+follow_catalog(const Catalog *catalog)
 {
 	const char *gone = "source_oid IS NULL OR source_oid NOT IN (SELECT id FROM jsonb_to_recordset($1::jsonb) o (id "
 	"oid))";
-	TkTextRows	catalog = tk_ask_source(source, relay, LIST_NAMES, TK_NO_ARGS);
-	const char *objects = tk_text_at(catalog, 0, 1);
-	TkTextRows	messages = tk_ask_source(source, relay, "SELECT jsonb_build_object('descriptions', ARRAY(SELECT d || "
-										 "'{\"altered\": true}' FROM kafka_relay_NAME.describe_table(id) d)) "
-										 "FROM " WANTED_TABLES, TK_NO_ARGS);
+	const char *objects = tk_text_at(tk_relay_query(LIST_NAMES, TK_ARGS(catalog->facts, catalog->types)), 0, 0);
+	TkTextRows	messages = tk_relay_query(DESCRIBE_WANTED, TK_ARGS(catalog->facts));
 
-	tk_close_source(source);
+	(void) tk_relay_query("SELECT kafka.relay_discard_readings()", TK_NO_ARGS);
 	if (tk_relay_query("UPDATE kafka.relay SET cluster = $1 WHERE cluster IS DISTINCT FROM $1 RETURNING true",
-					   TK_ARGS(tk_text_at(catalog, 0, 0))).nrows > 0)
+					   TK_ARGS(catalog->cluster)).nrows > 0)
 		match_copies_by_name(objects);
 	tk_relay_commit();
 
@@ -350,6 +384,16 @@ follow_new_patterns(const TkRelay *relay, bool has_slot)
 	tk_close_source(source);
 }
 
+/* Returns the result of queries/message_shapes.sql for the wanted tables. */
+static const char *
+read_shapes(TkSource *reader, const TkRelay *relay, const Catalog *catalog)
+{
+	TkTextRows	wanted = tk_relay_query("SELECT kafka.relay_list_wanted($1::jsonb)", TK_ARGS(catalog->facts));
+
+	return tk_text_at(tk_query_catalog(reader, "message_shapes", tk_fill_in_prefix(relay, message_shapes),
+									   TK_ARGS(tk_text_at(wanted, 0, 0))), 0, 0);
+}
+
 /* If the lost relay has released its source, this one is released too. */
 static bool
 inherit_release(const TkRelay *relay, const char *notes)
@@ -372,7 +416,8 @@ tk_adopt_relay(const TkRelay *relay)
 	Timelines	timelines = {creator, tk_text_at(system, 0, 1), NULL};
 	bool		has_slot = tk_bool_at(tk_ask_source(source, relay, "SELECT " TK_HAS_PUBLICATIONS, TK_NO_ARGS), 0, 0);
 	TkTextRows	lost;
-	TkTextRows	shapes;
+	Catalog		catalog;
+	const char *shapes;
 	const char *notes;
 	bool		is_released;
 	XLogRecPtr	described;
@@ -393,13 +438,14 @@ tk_adopt_relay(const TkRelay *relay)
 		replace_lost_slot(relay, creator, source);
 	tk_close_source(source);
 	start = is_released ? InvalidXLogRecPtr : has_slot ? tk_parse_lsn(tk_text_at(lost, 0, 0)) : described;
-	shapes = tk_ask_source(creator, relay, "SELECT kafka_relay_NAME.list_shapes(array_agg(id)) FROM " WANTED_TABLES,
-						   TK_NO_ARGS);
-	follow_catalog(creator, relay);
+	catalog = read_catalog(creator, relay);
+	shapes = read_shapes(creator, relay, &catalog);
+	tk_close_source(creator);
+	follow_catalog(&catalog);
 	if (is_released)
 		notes = tk_text_at(tk_relay_query("SELECT kafka.relay_renumber_notes($1::jsonb)", TK_ARGS(notes)), 0, 0);
 	(void) tk_relay_query("SELECT kafka.relay_adopt($1::jsonb, $2::jsonb, $3::pg_lsn, $4::pg_lsn, $5 || '.' || $6, $7)",
-						  TK_ARGS(notes, tk_text_at(shapes, 0, 0),
+						  TK_ARGS(notes, shapes,
 								  psprintf(TK_LSN, LSN_FORMAT_ARGS(start)),
 								  psprintf(TK_LSN, LSN_FORMAT_ARGS(described)),
 								  tk_text_at(system, 0, 0), timelines.present, timelines.file));
@@ -415,6 +461,7 @@ tk_prepare_renewed_stream(const TkRelay *relay, const char *since)
 	TkSource   *source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
 	TkSource   *creator = tk_connect_catalog_reader(relay);
 	XLogRecPtr	start;
+	Catalog		catalog;
 
 	tk_install_at_source(source, relay);
 	detach_copies(relay, since, since != NULL || (!relay->is_released && has_lost_only_slot(source, relay)));
@@ -424,7 +471,9 @@ tk_prepare_renewed_stream(const TkRelay *relay, const char *since)
 	tk_check_table_owners(source, relay);
 	start = tk_read_catalog_at_new_slot(relay, creator, source);
 	tk_close_source(source);
-	follow_catalog(creator, relay);
+	catalog = read_catalog(creator, relay);
+	tk_close_source(creator);
+	follow_catalog(&catalog);
 	tk_forget_later_positions(relay, start);
 	begin_stream_at(relay, start);
 }
@@ -492,6 +541,7 @@ remove_own_objects(const TkRelay *relay)
 	drop_types("true", TK_NO_ARGS);
 	if (has_own_schema(relay))
 		(void) tk_relay_query(psprintf("DROP SCHEMA %s CASCADE", relay->prefix), TK_NO_ARGS);
+	(void) tk_relay_query("DELETE FROM kafka.relay_reading; DELETE FROM kafka.relay_streamed", TK_NO_ARGS);
 	(void) tk_relay_query("DELETE FROM kafka.relay_range; DELETE FROM kafka.relay_key", TK_NO_ARGS);
 	(void) tk_relay_query("DELETE FROM kafka.relay_supply; DELETE FROM kafka.relay_wanted; "
 						  "DELETE FROM kafka.relay_lost_note; DELETE FROM kafka.relay_heir h WHERE NOT EXISTS "

@@ -54,6 +54,7 @@ struct TkSource
 	int			line_len;
 	int			line_read;
 	bool		copying;
+	char		prepared[256];	/* the names of its prepared statements, each between spaces */
 	MemoryContextCallback cleanup;
 };
 
@@ -351,6 +352,30 @@ tk_source_query(TkSource *source, const char *sql, int nargs, const char *const 
 			rows.values[i] = pstrdup(PQgetvalue(source->result, i / rows.ncolumns, i % rows.ncolumns));
 	}
 	return rows;
+}
+
+/*
+ * PREPARE and EXECUTE also work on a replication connection, which lacks the extended protocol.  The plan is kept while
+ * the catalog grows, so it must use indexes even if the catalog is small now.  The savepoint takes that setting back.
+ */
+TkTextRows
+tk_query_catalog(TkSource *source, const char *name, const char *sql, int nargs, const char *const *args)
+{
+	bool		is_in_transaction = PQtransactionStatus(source->conn) != PQTRANS_IDLE;
+	const char *word = psprintf(" %s ", name);
+	StringInfo	command = makeStringInfo();
+
+	if (strstr(source->prepared, word) == NULL)
+	{
+		(void) tk_source_query(source, psprintf("PREPARE %s AS %s", name, sql), TK_NO_ARGS);
+		strlcat(source->prepared, word, sizeof(source->prepared));
+	}
+	appendStringInfo(command, "%sSET LOCAL enable_seqscan = off; EXECUTE %s (",
+					 is_in_transaction ? "SAVEPOINT catalog; " : "", name);
+	for (int i = 0; i < nargs; i++)
+		appendStringInfo(command, "%s%s", i > 0 ? ", " : "", args[i] != NULL ? quote_literal_cstr(args[i]) : "NULL");
+	appendStringInfo(command, ")%s", is_in_transaction ? "; ROLLBACK TO catalog; RELEASE catalog" : "");
+	return tk_source_query(source, command->data, TK_NO_ARGS);
 }
 
 void

@@ -80,8 +80,8 @@
 	"-- administrator.  It creates the schema %s and event triggers.  The relay adds publications and a slot.\n" \
 	"BEGIN;\nSET LOCAL kafka_relay.settings = %s;\n\n%s"
 
-/* So many requests for descriptions share a round trip. */
-#define DESCRIPTIONS_MAX 50
+/* So many requests to publish a table share a round trip. */
+#define REQUESTS_MAX 50
 
 /* The Makefile turns each line of at_source/ into a string. */
 static const char *const script[] = {
@@ -130,15 +130,15 @@ tk_ask_source(TkSource *source, const TkRelay *relay, const char *sql, int nargs
 }
 
 void
-tk_ask_for_descriptions(TkSource *source, const TkRelay *relay, TkTextRows objects)
+tk_ask_for_publishing(TkSource *source, const TkRelay *relay, TkTextRows tables)
 {
 	StringInfo	sql = makeStringInfo();
 
-	for (int i = 0; i < objects.nrows; i++)
+	for (int i = 0; i < tables.nrows; i++)
 	{
-		appendStringInfo(sql, "BEGIN; SELECT kafka_relay_NAME.repeat(%s, %s); COMMIT; ",
-						 quote_literal_cstr(tk_text_at(objects, i, 0)), quote_literal_cstr(tk_text_at(objects, i, 1)));
-		if ((i + 1) % DESCRIPTIONS_MAX != 0 && i + 1 < objects.nrows)
+		appendStringInfo(sql, "BEGIN; SELECT kafka_relay_NAME.repeat('table', %s); COMMIT; ",
+						 quote_literal_cstr(tk_text_at(tables, i, 0)));
+		if ((i + 1) % REQUESTS_MAX != 0 && i + 1 < tables.nrows)
 			continue;
 		(void) tk_ask_source(source, relay, sql->data, TK_NO_ARGS);
 		resetStringInfo(sql);

@@ -52,10 +52,10 @@ extern TkTextRows tk_ask_source(TkSource *source, const TkRelay *relay, const ch
 								const char *const *args);
 
 /*
- * Has the source publish and describe these objects, each given by its kind and its OID.  Each gets a transaction of
- * its own, so that no DDL waits for long.
+ * Has the source publish these tables, which are given by their OIDs, and give them their replica identities.  Each
+ * gets a transaction of its own, so that no DDL waits for long.
  */
-extern void tk_ask_for_descriptions(TkSource *source, const TkRelay *relay, TkTextRows objects);
+extern void tk_ask_for_publishing(TkSource *source, const TkRelay *relay, TkTextRows tables);
 
 /* Returns the names (char *) of the relay's publications at the source. */
 extern List *tk_list_source_publications(const TkRelay *relay);

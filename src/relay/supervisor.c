@@ -221,6 +221,30 @@ mend_copies(bool is_auto)
 	return is_busy ? 0 : pause_ms >= 0 ? pause_ms : TK_HEARTBEAT_MS;
 }
 
+/* The session that has asked for the survey gets its heartbeat at once. */
+static void
+survey_source(const TkRelayState *state)
+{
+	tk_survey_source(relay, tk_is_stream_intact() && is_near_source(state));
+	tk_keep_watch();
+}
+
+/* Surveys are more frequent than the supervisor's other work, so they also run in its pauses. */
+static void
+survey_or_nap(const TkRelayState *state, long pause_ms)
+{
+	long		survey_ms = tk_has_source_objects() ? tk_ms_until_survey(state) : pause_ms;
+
+	if (survey_ms > 0)
+	{
+		tk_nap(Min(survey_ms, pause_ms));
+		return;
+	}
+	begin_transaction();
+	survey_source(state);
+	end_transaction();
+}
+
 /* Returns when the subscription has changed.  Reads the relay's database after a message, and once a heartbeat. */
 static void
 follow_source(void)
@@ -235,6 +259,7 @@ follow_source(void)
 	require_usable_objects();
 	tk_end_earlier_meetings(relay);
 	tk_begin_ranges();
+	tk_begin_surveys();
 	end_transaction();
 	MemoryContextSwitchTo(step);
 	for (;;)
@@ -245,14 +270,14 @@ follow_source(void)
 
 		tk_keep_watch();
 		(void) tk_read_relay_state(&state);
-		if (state.messages != seen.messages || state.survey || state.has_demand ||
-			state.relies_on_disk != seen.relies_on_disk)
+		if (state.messages != seen.messages || state.has_demand || state.relies_on_disk != seen.relies_on_disk)
 			look_us = Min(look_us, tk_deadline_in(SETTLE_MS));
 		seen.messages = state.messages;
 		seen.relies_on_disk = state.relies_on_disk;
 		if (tk_now_us() < look_us && (pause_ms = tk_limit_pause(tk_ms_until(look_us) + 1)) > 0)
 		{
-			tk_nap(Min(TK_TICK_MS, pause_ms));
+			survey_or_nap(&state, Min(TK_TICK_MS, pause_ms));
+			MemoryContextReset(step);
 			continue;
 		}
 		TK_SET_RELAY_STATE(has_demand, false);
@@ -272,9 +297,9 @@ follow_source(void)
 			tk_follow_failed_table(relay, &state.error);
 		}
 		seen.error = state.error;
-		if (state.survey || tk_has_source_objects())
-			tk_survey_source(relay, state.survey, tk_is_stream_intact() && is_near_source(&state));
 		tk_relay_commit();
+		if (tk_has_source_objects() && tk_ms_until_survey(&state) == 0)
+			survey_source(&state);
 		if (relay->awaits_heirs && tk_has_source_objects())
 			tk_return_claim_if_asked(tk_control, relay);
 		if (!tk_may_be_restored(tk_control, relay))

@@ -1,15 +1,19 @@
 /*
  * survey.c
- *	  Finds the migrations that no event trigger has reported: see survey.h.
+ *	  Finds the source's migrations in its catalog, and has the copies follow them.
  *
- * A relay may have no event triggers, they can be disabled, and Supabase skips them for superusers.  So the supervisor
- * compares the digests of the descriptions on both sides, and has the source send those that differ.  A full survey
- * describes every table, which is slow.  So the brief surveys in between describe only the tables and types that have
- * new catalog rows.
+ * The stream shows a migration only if a row follows it, and then only in part.  So about once a second the supervisor
+ * takes these steps, each of which is usually the last:
  *
- * After a migration of many partitions all their digests differ until the relay has followed it.  Asking for each of
- * them would take quadratic time, because each comes with its parent's list of partitions.  So if many objects differ,
- * the stream must pass the survey first, and only the objects that it hasn't described are asked for.
+ *	1. Ask for the source's snapshot.  If no transaction has ended since the last survey, the catalog is the same.
+ *	2. Read a version of each table and type, which changes with its catalog rows (queries/catalog_versions.sql).
+ *	3. Read the facts about those that have a new version, or whose copies have changed (receiver/survey.sql).
+ *	4. If the source must publish one of these tables, have it do so, and go back to step 2.
+ *	5. Queue the descriptions that differ, and send a heartbeat, at which the apply worker follows them
+ *	   (receiver/readings.sql).
+ *
+ * Steps 2 and 3 share a snapshot, so a reading has a migration either whole or not at all.  A survey compares present
+ * states, and its memory only spares work.  So nothing is lost if a reading is discarded, or if this process ends.
  */
 #include "postgres.h"
 
@@ -18,77 +22,37 @@
 #include "base/clock.h"
 #include "base/failpoint.h"
 #include "base/pg_compat.h"
+#include "relay/descriptions.h"
 #include "relay/source.h"
 #include "relay/survey.h"
 #include "relay/trouble.h"
 #include "relay/watch.h"
 
-/* The least time between two full surveys: usually, and while an event trigger is disabled */
-#define SURVEY_MS TK_PAUSE(30000)
-#define URGENT_SURVEY_MS TK_PAUSE(3000)
+/* The pause between two surveys is at least SURVEY_MS, and so many times as long as the source works for one. */
+#define SURVEY_MS TK_PAUSE(1000)
+#define PAUSE_FACTOR 50
 
-/* The same for surveys of what is new, and for the tables that wait for a description */
-#define BRIEF_SURVEY_MS TK_PAUSE(1000)
+/* The least time between two attempts for the tables that have an obstacle, or that the source couldn't publish */
 #define RETRY_MS TK_PAUSE(2000)
 
-#define MANY_DIFFERENCES 30
+/* A survey lists only the excluded tables that are new or altered.  After this time it lists all of them. */
+#define ALL_EXCLUDED_MS TK_PAUSE(30000)
 
-/* The second column is the oldest transaction whose catalog rows this survey may not see. */
-#define LIST_OBJECTS \
-	"SELECT coalesce(json_agg(o), '[]'), pg_snapshot_xmin(pg_current_snapshot())::xid, pg_current_wal_lsn() " \
-	"FROM kafka_relay_NAME.list_objects($1) o"
+#define DELETE_DISCARDED "DELETE FROM kafka.relay_reading WHERE is_discarded RETURNING true"
 
-/* Version 1.4 could detach a copy wrongly, so a copy has no digest here if it lacks the parent of its description. */
-#define OWN_DIGESTS \
-	"(SELECT 'table', t.source_oid, CASE WHEN p.source_oid IS NULL OR i.inhrelid IS NOT NULL " \
-	"THEN t.description ->> 'digest' END FROM kafka.relay_table t " \
-	"LEFT JOIN kafka.relay_table p ON p.source_oid = (t.description #>> '{parents, 0}')::oid " \
-	"LEFT JOIN pg_inherits i ON i.inhrelid = t.\"table\" AND i.inhparent = p.\"table\" UNION ALL " \
-	"SELECT 'type', source_oid, description ->> 'digest' FROM kafka.relay_type) r (kind, id, digest) "
+#define LIST_COPIED_TYPES \
+	"SELECT ARRAY(SELECT source_oid FROM kafka.relay_type WHERE source_oid IS NOT NULL " \
+	"UNION SELECT source_oid FROM kafka.relay_reading WHERE kind = 'type')"
 
-#define GIVEN_OBJECTS \
-	"ROWS FROM (jsonb_to_recordset($1::jsonb) AS (kind text, id oid, digest text, misplaced boolean)) " \
-	"WITH ORDINALITY s (kind, id, digest, misplaced, place) "
+#define LIST_UNPUBLISHED \
+	"SELECT unnest(kafka.relay_list_unpublished($1::jsonb, $2::oid[], $3::jsonb, $4::jsonb))"
 
-/*
- * The objects whose descriptions differ or are missing on either side: dropped tables first, and dropped types last.
- * $2: whether the source has listed all its objects.
- */
-#define FIND_DIFFERENCES \
-	"SELECT kind, id, r.digest, misplaced FROM " GIVEN_OBJECTS "FULL JOIN " OWN_DIGESTS \
-	"USING (kind, id) WHERE (kind = 'table' OR r.id IS NOT NULL) AND (place IS NOT NULL OR $2::boolean) " \
-	"AND s.digest IS DISTINCT FROM r.digest ORDER BY coalesce(place, CASE kind WHEN 'table' THEN 0 END)"
+#define LIST_STILL_UNPUBLISHED \
+	"SELECT substr(key, 6) FROM jsonb_each($1::jsonb) WHERE value -> 'needs_publishing' = 'true'"
 
-#define DIFFERENCES_AS_JSON "SELECT coalesce(json_agg(d), '[]') FROM (" FIND_DIFFERENCES ") d"
-
-/* These two take the differences as JSON.  A misplaced table can't wait, because its changes may fail or be lost. */
-#define FIND_MISPLACED "SELECT kind, id FROM " GIVEN_OBJECTS "WHERE misplaced ORDER BY place"
-#define FIND_UNDESCRIBED \
-	"SELECT kind, id FROM " GIVEN_OBJECTS "LEFT JOIN " OWN_DIGESTS "USING (kind, id) " \
-	"WHERE misplaced IS NOT TRUE AND s.digest IS NOT DISTINCT FROM r.digest ORDER BY place"
-
-/*
- * The tables that the source couldn't publish, whose obstacle may have gone, whose missing type has come, that a
- * Relation message has altered, or that were too busy to get a replica identity
- */
-#define FIND_WAITING \
-	"SELECT 'table', source_oid FROM kafka.relay_table " \
-	"WHERE doubt IS NOT NULL AND (obstacle IS NOT NULL OR NOT description ? 'membership') " \
-	"OR obstacle_hint IS NOT NULL AND EXISTS (SELECT FROM jsonb_array_elements(description -> 'missing_types') t " \
-	"WHERE kafka.relay_find_type(t) IS NOT NULL) " \
-	"OR NOT description ? 'digest' OR description ? 'awaits_identity'"
-
-/* The tables that the relay excludes, with their columns.  $2: only those that are new since this horizon; or NULL. */
-#define LIST_EXCLUDED \
-	"SELECT json_agg(t) FROM (SELECT n.nspname AS schema, c.relname AS table, c.oid AS source_oid, ARRAY(" \
-	"SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) AS columns " \
-	"FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('r', 'p') " \
-	"AND NOT c.relispartition AND c.relpersistence <> 't' AND (age(c.xmin) <= age($2::xid)) IS NOT FALSE " \
-	"AND n.nspname || '.' || c.relname ~* ('^(?:' || $1 || ')$')) t"
-
-#define DESCRIBE_TYPES \
-	"SELECT jsonb_build_object('descriptions', ARRAY(SELECT d || '{\"altered\": true}' " \
-	"FROM kafka_relay_NAME.describe_table($1) d WHERE d ->> 'is' = 'type'))"
+#define QUEUE_READING \
+	"SELECT * FROM kafka.relay_queue_reading($1::jsonb, $2::oid[], $3::oid[], $4::jsonb, $5::jsonb, $6::boolean, " \
+	"$7::bigint, $8::boolean)"
 
 /* $1 is TkApplyError.label. */
 #define FIND_MISSING_LABEL \
@@ -102,144 +66,211 @@
 
 #define FOLLOW_BOUND \
 	"SELECT kafka.relay_follow(jsonb_build_object('late', true, 'descriptions', jsonb_build_array(" \
-	"description - '{parents, bound, digest}'::text[] || $2::jsonb))) FROM kafka.relay_table " \
-	"WHERE source_oid = $1::oid AND description ? 'bound'"
-#define DESCRIBE_BOUND \
-	"SELECT coalesce(jsonb_object_agg(key, value), '{}') FROM kafka_relay_NAME.describe_table($1) d, jsonb_each(d) " \
-	"WHERE key IN ('parents', 'bound')"
+	"description - '{parents, bound, digest}'::text[] || (SELECT coalesce(jsonb_object_agg(key, value), '{}') " \
+	"FROM kafka.relay_describe_table($2::jsonb, source_oid) d, jsonb_each(d) WHERE key IN ('parents', 'bound'))))) " \
+	"FROM kafka.relay_table WHERE source_oid = $1::oid AND description ? 'bound'"
 
-/* When a kind of survey has last ended, and how long the source has worked for it */
+static const char excluded_tables[] =
+#include "relay/queries/excluded_tables.inc"
+;
+
+/* What a survey has read at the source */
 typedef struct Survey
 {
-	int64		ended_us;
-	int64		took_ms[2];		/* the last time, and the time before */
-	char	   *postponed;		/* differences as JSON, or NULL */
-	XLogRecPtr	position;		/* ... which wait until the stream is here */
+	const TkRelay *relay;
+	bool		retries;		/* it also describes the tables whose obstacles may have gone */
+	TkCatalogPart versions;
+	const char *tables;			/* the stale ones, as an array of OIDs */
+	const char *types;
+	const char *facts;			/* NULL: nothing is stale */
 } Survey;
 
-static Survey full;
-static Survey brief;
-static XLogRecPtr wal_end;		/* of the source, at the last survey */
-static char horizon[16] = "";	/* a transaction id of the source; all older DDL has been surveyed */
-
-/* The new descriptions come through the stream, so one that was on its way already does no harm. */
-static void
-ask_for_descriptions(const TkRelay *relay, TkTextRows objects)
+/* What the earlier surveys have left.  The texts are in TopMemoryContext, and NULL before the first survey. */
+static struct
 {
-	tk_relay_commit();
-	tk_ask_for_descriptions(tk_control, relay, objects);
+	char	   *snapshot;		/* NULL also after a new round has begun */
+	char	   *versions;
+	char	   *known;			/* see receiver/survey.sql */
+	int64		messages;		/* the stream had brought so many */
+	int64		took_ms[2];		/* for reading the versions: the last time, and the time before */
+	int64		due_us;
+	int64		retry_us;
+	int64		all_excluded_us;
+}			last;
+
+static void
+keep_text(char **kept, const char *text)
+{
+	char	   *earlier = *kept;
+
+	*kept = text != NULL ? MemoryContextStrdup(TopMemoryContext, text) : NULL;
+	if (earlier != NULL)
+		pfree(earlier);
 }
 
-static void
-postpone_differences(const TkRelay *relay, Survey *survey, const char *objects)
+static const char *
+get_known(void)
 {
-	const char *differences = tk_text_at(tk_relay_query(DIFFERENCES_AS_JSON,
-														TK_ARGS(objects, survey == &full ? "true" : "false")), 0, 0);
-
-	if (survey->postponed == NULL)
-	{
-		survey->postponed = MemoryContextStrdup(TopMemoryContext, differences);
-		survey->position = wal_end;
-	}
-	ask_for_descriptions(relay, tk_relay_query(FIND_MISPLACED, TK_ARGS(differences)));
+	return last.known != NULL ? last.known : "{}";
 }
 
-/* After a failover or an upgrade the source may not come to the position for long, and its WAL then ends earlier. */
-static void
-resume_differences(const TkRelay *relay, Survey *survey)
+void
+tk_begin_surveys(void)
 {
-	TkRelayState state;
-	TkTextRows	undescribed;
+	(void) tk_relay_query("SELECT kafka.relay_discard_readings()", TK_NO_ARGS);
+	keep_text(&last.snapshot, NULL);
+	TK_SET_RELAY_STATE(survey, true);
+}
 
-	(void) tk_read_relay_state(&state);
-	if (survey->postponed == NULL || (state.heartbeat <= survey->position && survey->position <= wal_end))
-		return;
-	undescribed = tk_relay_query(FIND_UNDESCRIBED, TK_ARGS(survey->postponed));
-	pfree(survey->postponed);
-	survey->postponed = NULL;
-	ask_for_descriptions(relay, undescribed);
+long
+tk_ms_until_survey(const TkRelayState *state)
+{
+	return state->survey ? 0 : tk_ms_until(last.due_us);
+}
+
+/* Sets the survey's tables and types to those whose facts it must read.  Returns whether there are any. */
+static bool
+find_stale(Survey *survey, const char *versions)
+{
+	TkTextRows	stale = tk_relay_query("SELECT * FROM kafka.relay_list_stale($1::jsonb, $2::jsonb, $3::boolean)",
+									   TK_ARGS(get_known(), versions, survey->retries ? "true" : "false"));
+
+	survey->tables = tk_text_at(stale, 0, 0);
+	survey->types = tk_text_at(stale, 0, 1);
+	return strcmp(survey->tables, "{}") != 0 || strcmp(survey->types, "{}") != 0;
+}
+
+/* Has no transaction ended at the source since the last survey, and do the copies still agree with that survey? */
+static bool
+is_all_unchanged(Survey *survey, bool has_new_messages)
+{
+	if (last.snapshot == NULL || strcmp(last.snapshot, tk_text_at(tk_source_query(tk_control,
+																				  "SELECT pg_current_snapshot()",
+																				  TK_NO_ARGS), 0, 0)) != 0)
+		return false;
+	return !(has_new_messages || survey->retries) || !find_stale(survey, last.versions);
+}
+
+/* Reads the versions, and in the same snapshot the facts about the stale objects. */
+static void
+read_catalog(Survey *survey)
+{
+	const char *types = tk_text_at(tk_relay_query(LIST_COPIED_TYPES, TK_NO_ARGS), 0, 0);
+	int64		begun_us;
+
+	(void) tk_source_query(tk_control, "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ", TK_NO_ARGS);
+	begun_us = tk_now_us();
+	survey->versions = tk_read_versions(tk_control, survey->relay, NULL, types);
+	last.took_ms[1] = last.took_ms[0];
+	last.took_ms[0] = (tk_now_us() - begun_us) / 1000;
+	survey->facts = find_stale(survey, survey->versions.json) ?
+		tk_read_facts(tk_control, survey->relay, survey->tables, survey->types) : NULL;
+	(void) tk_source_query(tk_control, "COMMIT", TK_NO_ARGS);
+}
+
+/* Has the source publish the stale tables that need it.  Returns whether there were any. */
+static bool
+publish_stale_tables(const Survey *survey)
+{
+	TkTextRows	tables = tk_relay_query(LIST_UNPUBLISHED,
+										TK_ARGS(survey->facts, survey->tables, get_known(), survey->versions.json));
+
+	tk_ask_for_publishing(tk_control, survey->relay, tables);
+	return tables.nrows > 0;
+}
+
+/* Tries again for the tables that were locked, or for which a right was missing.  Their UPDATEs may fail meanwhile. */
+static void
+retry_publishing(const TkRelay *relay)
+{
+	int64		begun_us = tk_now_us();
+
+	tk_ask_for_publishing(tk_control, relay, tk_relay_query(LIST_STILL_UNPUBLISHED, TK_ARGS(get_known())));
+	last.retry_us = tk_deadline_in(Max(RETRY_MS, (tk_now_us() - begun_us) / 100));
+}
+
+/* Returns whether anything differs. */
+static bool
+queue_reading(const Survey *survey, bool replaces_discarded)
+{
+	TkTextRows	result = tk_relay_query(QUEUE_READING,
+										TK_ARGS(survey->facts, survey->tables, survey->types, get_known(),
+												survey->versions.json, survey->retries ? "true" : "false",
+												psprintf(INT64_FORMAT, tk_last_heartbeat()),
+												replaces_discarded ? "true" : "false"));
+
+	keep_text(&last.known, tk_text_at(result, 0, 0));
+	return tk_bool_at(result, 0, 1);
 }
 
 /* Pipelines must know the excluded tables, to hold back what a migration makes of them (publishing/originals.c). */
 static void
-note_excluded_tables(const TkRelay *relay, bool is_full)
+note_excluded_tables(const TkRelay *relay, bool is_asked)
 {
-	TkTextRows	found = tk_ask_source(tk_control, relay, LIST_EXCLUDED, TK_ARGS(relay->exclude, is_full ? NULL : horizon));
+	bool		lists_all = is_asked || tk_now_us() >= last.all_excluded_us;
+	TkTextRows	found = tk_source_query(tk_control, excluded_tables,
+										TK_ARGS(relay->exclude, lists_all ? NULL : last.snapshot));
 
 	if (tk_text_at(found, 0, 0) != NULL)
 		(void) tk_relay_query("SELECT kafka.relay_note_excluded($1::jsonb)", TK_ARGS(tk_text_at(found, 0, 0)));
+	if (lists_all)
+		last.all_excluded_us = tk_deadline_in(ALL_EXCLUDED_MS);
 }
 
-/* The horizon stays while differences are postponed, because the stream may bring only some of a table's DDL. */
-static void
-compare_catalogs(const TkRelay *relay, Survey *survey, bool may_postpone)
+/* Takes the steps 2 to 5, but for the heartbeat.  Returns whether a reading was queued. */
+static bool
+compare_catalogs(Survey *survey, bool is_asked, bool replaces_discarded)
 {
-	int64		begun_us = tk_now_us();
-	TkTextRows	found = tk_ask_source(tk_control, relay, LIST_OBJECTS, TK_ARGS(survey == &full ? NULL : horizon));
-	const char *objects = tk_text_at(found, 0, 0);
-	TkTextRows	differences = {0};
+	bool		has_queued;
 
+	read_catalog(survey);
+	if (survey->facts != NULL && publish_stale_tables(survey))
+		read_catalog(survey);
+	if (survey->relay->exclude != NULL)
+		note_excluded_tables(survey->relay, is_asked);
 	tk_check_rights();
-	survey->took_ms[1] = survey->took_ms[0];
-	survey->took_ms[0] = (tk_now_us() - begun_us) / 1000;
-	wal_end = tk_parse_lsn(tk_text_at(found, 0, 2));
-	if (relay->exclude != NULL)
-		note_excluded_tables(relay, survey == &full);
-	if (survey == &full || strcmp(objects, "[]") != 0)
-		differences = tk_relay_query(FIND_DIFFERENCES, TK_ARGS(objects, survey == &full ? "true" : "false"));
-	if (may_postpone && differences.nrows >= MANY_DIFFERENCES)
-		postpone_differences(relay, survey, objects);
-	else
-	{
-		ask_for_descriptions(relay, differences);
-		strlcpy(horizon, tk_text_at(found, 0, 1), sizeof(horizon));
-	}
-	survey->ended_us = tk_now_us();
+	has_queued = survey->facts != NULL && queue_reading(survey, replaces_discarded);
+	(void) tk_relay_query("SELECT kafka.relay_forget_streamed($1::pg_snapshot)", TK_ARGS(survey->versions.snapshot));
+	keep_text(&last.versions, survey->versions.json);
+	keep_text(&last.snapshot, survey->versions.snapshot);
+	return has_queued;
 }
 
 /*
- * A survey that pauses "factor" times as long as it takes uses this fraction of one of the source's cores.  One slow
- * answer may be an outage, which must not suspend the surveys for an hour.
- */
-static bool
-is_due(const Survey *survey, int64 least_ms, int factor)
-{
-	int64		took_ms = Min(survey->took_ms[0], survey->took_ms[1]);
-
-	return survey->ended_us == 0 || tk_now_us() >= survey->ended_us + Max(least_ms, factor * took_ms) * 1000;
-}
-
-static bool
-is_full_survey_due(void)
-{
-	return tk_are_triggers_enabled() ? is_due(&full, SURVEY_MS, 100) : is_due(&full, URGENT_SURVEY_MS, 10);
-}
-
-/*
- * While the stream is stalled or far behind, a full survey would ask for the same descriptions again and again.  Brief
- * surveys go on, because the source's UPDATEs fail until a table without a replica identity has been found.
+ * The discarded rows are deleted in the transaction that queues their replacements, so a waiting session sees the one
+ * or the other.  One slow answer of the source may be an outage, and must not suspend the surveys for an hour.
  */
 void
-tk_survey_source(const TkRelay *relay, bool is_asked, bool is_current)
+tk_survey_source(const TkRelay *relay, bool is_current)
 {
-	static int64 retry_us = 0;
+	bool		is_retry_due = tk_now_us() >= last.retry_us;
+	Survey		survey = {.relay = relay,.retries = is_retry_due && is_current};
+	TkRelayState state;
+	bool		has_discarded;
+	bool		has_queued = false;
 
-	if (is_asked || horizon[0] == '\0' || (is_current && is_full_survey_due()))
-	{
+	(void) tk_read_relay_state(&state);
+	if (state.survey)
 		TK_SET_RELAY_STATE(survey, false);
-		compare_catalogs(relay, &full, !is_asked && horizon[0] != '\0');
-	}
-	else if (is_due(&brief, BRIEF_SURVEY_MS, 50))
-		compare_catalogs(relay, &brief, true);
-	resume_differences(relay, &full);
-	resume_differences(relay, &brief);
-	if (is_current && tk_now_us() >= retry_us)
-	{
-		int64		begun_us = tk_now_us();
+	if (is_retry_due)
+		retry_publishing(relay);
+	has_discarded = tk_relay_query(DELETE_DISCARDED, TK_NO_ARGS).nrows > 0;
+	if (has_discarded || !is_all_unchanged(&survey, state.messages != last.messages))
+		has_queued = compare_catalogs(&survey, state.survey, has_discarded);
+	tk_relay_commit();
+	last.messages = state.messages;
+	last.due_us = tk_deadline_in(Max(SURVEY_MS, PAUSE_FACTOR * Min(last.took_ms[0], last.took_ms[1])));
+	if (has_queued)
+		tk_send_heartbeat();
+}
 
-		ask_for_descriptions(relay, tk_relay_query(FIND_WAITING, TK_NO_ARGS));
-		retry_us = tk_deadline_in(Max(RETRY_MS, (tk_now_us() - begun_us) / 100));
-	}
+bool
+tk_is_survey_followed(void)
+{
+	TkTextRows	overdue = tk_relay_query("SELECT FROM kafka.relay_reading WHERE is_overdue LIMIT 1", TK_NO_ARGS);
+
+	tk_free_text_rows(overdue);
+	return overdue.nrows == 0;
 }
 
 /*
@@ -258,29 +289,24 @@ add_missing_label(const char *table, const char *label)
 }
 
 /*
- * A Relation message shows neither the labels and attributes of types nor the bound of a partition.  A description in
- * the stream would come only after the change at which the apply worker fails, so these go past the stream.
+ * A Relation message shows neither the labels and attributes of types nor the bound of a partition.  A reading would
+ * be followed only after the change at which the apply worker fails, so these descriptions don't wait in the queue.
  */
 void
 tk_follow_failed_table(const TkRelay *relay, const TkApplyError *error)
 {
 	const char *table = psprintf("%u", error->table);
-	TkTextRows	messages = {0};
 
 	if (!OidIsValid(error->table) || error->sqlerrcode == 0 || tk_is_passing_error(error->sqlerrcode))
 		return;
 	if (error->sqlerrcode == ERRCODE_CHECK_VIOLATION)
-	{
-		const char *bound = tk_text_at(tk_ask_source(tk_control, relay, DESCRIBE_BOUND, TK_ARGS(table)), 0, 0);
-
-		(void) tk_relay_query(FOLLOW_BOUND, TK_ARGS(table, bound));
-	}
+		(void) tk_relay_query(FOLLOW_BOUND,
+							  TK_ARGS(table, tk_read_facts(tk_control, relay, psprintf("{%s}", table), "{}")));
 	else if (error->sqlerrcode == ERRCODE_PROGRAM_LIMIT_EXCEEDED)
 		(void) tk_relay_query("SELECT kafka.relay_drop_range_indexes(ARRAY[\"table\"], NULL) FROM kafka.relay_table "
 							  "WHERE source_oid = $1::oid", TK_ARGS(table));
 	else if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_DATA_EXCEPTION)
-		messages = tk_ask_source(tk_control, relay, DESCRIBE_TYPES, TK_ARGS(table));
-	for (int i = 0; i < messages.nrows; i++)
-		(void) tk_relay_query("SELECT kafka.relay_follow($1::jsonb)", TK_ARGS(tk_text_at(messages, i, 0)));
+		(void) tk_relay_query("SELECT kafka.relay_follow($1::jsonb)",
+							  TK_ARGS(tk_describe_types_of(tk_control, relay, table)));
 	add_missing_label(table, error->label);
 }

@@ -1,6 +1,6 @@
 /*
  * survey.h
- *	  Finds the migrations that no event trigger has reported, and has the copies follow them.
+ *	  Finds the source's migrations in its catalog, and has the copies follow them.
  */
 #ifndef TK_RELAY_SURVEY_H
 #define TK_RELAY_SURVEY_H
@@ -10,11 +10,20 @@
 #include "relay/definition.h"
 #include "relay/entry.h"
 
+/* Discards the readings of earlier rounds.  No session gets an answer until the next survey has replaced them. */
+extern void tk_begin_surveys(void);
+
+/* Returns the milliseconds until the next survey, or 0 if one is due or a session has asked for one. */
+extern long tk_ms_until_survey(const TkRelayState *state);
+
 /*
- * Compares the two catalogs if that is due, or if a session has asked for it.  is_current: the stream flows, and is
- * near the source.  May commit the caller's transaction.
+ * Compares the source's catalog with the copies, and queues what differs for the apply worker.  is_current: the stream
+ * flows, and is near the source.  Commits the caller's transaction.
  */
-extern void tk_survey_source(const TkRelay *relay, bool is_asked, bool is_current);
+extern void tk_survey_source(const TkRelay *relay, bool is_current);
+
+/* For a session whose heartbeat has arrived after a survey: have the copies followed all that this survey has found? */
+extern bool tk_is_survey_followed(void);
 
 /* Follows the migrations that only an error of the apply worker shows. */
 extern void tk_follow_failed_table(const TkRelay *relay, const TkApplyError *error);

@@ -33,6 +33,7 @@
 #include "relay/entry.h"
 #include "relay/handover.h"
 #include "relay/supply/automatic.h"
+#include "relay/survey.h"
 #include "relay/trouble.h"
 #include "relay/waits.h"
 #include "relay/watch.h"
@@ -147,7 +148,7 @@ await_heartbeat(Wait *wait, bool survey)
 	{
 		if (!tk_read_relay_state(&state) && !tk_has_relay())
 			(void) tk_require_relay(wait->name);
-		if (poll_heartbeat(&arrival, &state, survey))
+		if (poll_heartbeat(&arrival, &state, survey) && (!survey || tk_is_survey_followed()))
 			return true;
 	} while (pause_wait(wait, &state, POLL_MS));
 	return false;
@@ -163,10 +164,8 @@ tk_poll_arrival(TkArrival *arrival)
 	if (state.is_replaced || strcmp(kind, "off") == 0)
 		return TK_ARRIVAL_BARRED;
 
-	/* Where event triggers are missing or disabled, only a survey finds new tables. */
 	arrival->is_lost = strcmp(kind, "slot_lost") == 0;
-	if (arrival->is_lost || tk_is_released() ||
-		poll_heartbeat(arrival, &state, strcmp(kind, "incomplete") == 0 || !tk_uses_event_triggers(tk_load_relay())))
+	if (arrival->is_lost || tk_is_released() || (poll_heartbeat(arrival, &state, true) && tk_is_survey_followed()))
 		return TK_ARRIVAL_DONE;
 	arrival->progress = state.written;
 	strlcpy(arrival->reason, state.trouble.reason, sizeof(arrival->reason));
@@ -349,15 +348,9 @@ tk_wait_for_relay(PG_FUNCTION_ARGS)
 {
 	Wait		wait = {.give_up = tk_begin_waiting(fcinfo, "wait_for_relay()", 1),.outlasts_outages = true};
 	TkTextRows	pipelines;
-	TkRelayState state;
 
 	wait.name = tk_require_relay(tk_required_name(fcinfo, 0, "relay"))->name;
-	if (!await_heartbeat(&wait, !tk_uses_event_triggers(tk_require_relay(wait.name))))
-		PG_RETURN_BOOL(false);
-
-	/* That heartbeat has shown this state if an event trigger is disabled.  Then only a survey finds new tables. */
-	(void) tk_read_relay_state(&state);
-	if ((strcmp(state.trouble.state, "incomplete") == 0 && !await_heartbeat(&wait, true)) || !await_doubts(&wait))
+	if (!await_heartbeat(&wait, true) || !await_doubts(&wait))
 		PG_RETURN_BOOL(false);
 	XLogFlush(tk_wal_end());
 	pipelines = tk_relay_query("SELECT name FROM kafka.pipeline WHERE NOT dropping", TK_NO_ARGS);

@@ -78,6 +78,7 @@ TkSource   *tk_control = NULL;
 static const TkRelay *watched = NULL;
 static MemoryContext heartbeat_context = NULL;
 static int64 heartbeat_due_us = 0;
+static int64 last_number = 0;
 static bool is_intact = false;
 static bool has_objects = false;
 static bool has_triggers = false;
@@ -170,10 +171,10 @@ tk_has_source_objects(void)
 	return has_objects;
 }
 
-bool
-tk_are_triggers_enabled(void)
+int64
+tk_last_heartbeat(void)
 {
-	return has_triggers;
+	return last_number;
 }
 
 void
@@ -381,6 +382,7 @@ tk_send_heartbeat(void)
 	offset = tk_int_at(answer, 0, CLOCK) - (asked_at + GetCurrentTimestamp()) / 2;
 	heartbeat_due_us = tk_deadline_in(TK_HEARTBEAT_MS);
 	judge_answer(answer, &state);
+	last_number = tk_int_at(answer, 0, NUMBER);
 
 	entry = tk_lock_relay_entry();
 	entry->state.answered_us = tk_now_us();

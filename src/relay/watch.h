@@ -25,13 +25,10 @@ extern void tk_keep_watch(void);
 /* Sends a heartbeat now, and shows the state that the source reports with it. */
 extern void tk_send_heartbeat(void);
 
-/*
- * Has the last heartbeat found that the stream can flow?  That the source has this relay's functions and publications?
- * That the event triggers work, if the relay has any?
- */
+/* Has the last heartbeat found that the stream can flow?  That the source has this relay's functions and publications? */
 extern bool tk_is_stream_intact(void);
 extern bool tk_has_source_objects(void);
-extern bool tk_are_triggers_enabled(void);
+extern int64 tk_last_heartbeat(void);
 
 /* Names the transaction that keeps the next comparison from beginning, for the state; NULL: none. */
 extern void tk_show_relay_wait(const char *transaction);

@@ -15,6 +15,13 @@ COMMENT ON FUNCTION kafka.relay_review(regclass) IS 'internal: brings the warnin
 CREATE FUNCTION kafka.relay_note(heartbeat bigint) RETURNS void AS 'MODULE_PATHNAME', 'tk_relay_note' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_note(bigint) IS 'internal: tells the supervisor of a message';
 
+CREATE FUNCTION kafka.relay_streamed_xid() RETURNS bigint AS 'MODULE_PATHNAME', 'tk_relay_streamed_xid' LANGUAGE C;
+COMMENT ON FUNCTION kafka.relay_streamed_xid() IS 'internal: the source''s transaction that the apply worker has begun';
+
+CREATE FUNCTION kafka.relay_allow_new_labels() RETURNS void
+AS 'MODULE_PATHNAME', 'tk_relay_allow_new_labels' LANGUAGE C;
+COMMENT ON FUNCTION kafka.relay_allow_new_labels() IS 'internal: lets a transaction use the labels that it has added';
+
 CREATE FUNCTION kafka.relay_list_hidden(copy regclass) RETURNS text[]
 AS 'MODULE_PATHNAME', 'tk_relay_list_hidden' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_list_hidden(regclass) IS 'internal: the columns of a copy that a pipeline hides';

@@ -93,6 +93,29 @@ CREATE INDEX ON kafka.relay_table ("table") WHERE doubt IS NOT NULL;
 CREATE INDEX relay_table_switches ON kafka.relay_table ("table") WHERE is_stored <> keeps_rows OR is_switching;
 ALTER TABLE kafka.relay_table ENABLE ROW LEVEL SECURITY;
 
+-- What the surveys have found, until the apply worker follows it (src/relay/receiver/readings.sql)
+CREATE TABLE kafka.relay_reading (
+	place bigint PRIMARY KEY,			-- the rows are followed in this order
+	heartbeat bigint NOT NULL,			-- the last one that was sent before; it names the reading
+	snapshot text NOT NULL,				-- of the source
+	kind text NOT NULL,				-- table or type
+	source_oid oid NOT NULL,
+	ancestry oid[] NOT NULL,			-- that OID, and those of the table's ancestors
+	signature text,					-- of the description; NULL: the copy is to be dropped
+	message jsonb NOT NULL,
+	is_overdue boolean NOT NULL,
+	is_discarded boolean NOT NULL DEFAULT false
+);
+COMMENT ON TABLE kafka.relay_reading IS 'internal: the migrations that a relay has yet to follow';
+ALTER TABLE kafka.relay_reading ENABLE ROW LEVEL SECURITY;
+
+CREATE TABLE kafka.relay_streamed (
+	source_oid oid PRIMARY KEY,
+	xid bigint NOT NULL				-- the last transaction in which the stream has told of the table or type
+);
+COMMENT ON TABLE kafka.relay_streamed IS 'internal: what a relay''s readings of the catalog must not undo';
+ALTER TABLE kafka.relay_streamed ENABLE ROW LEVEL SECURITY;
+
 -- What the lost relay has left at the source
 CREATE TABLE kafka.relay_lost_note (
 	note jsonb NOT NULL,

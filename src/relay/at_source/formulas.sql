@@ -12,7 +12,7 @@ DO $$
 BEGIN
 	IF to_regclass('kafka_relay_NAME.numbers') IS NULL THEN
 		EXECUTE (SELECT 'CREATE VIEW kafka_relay_NAME.numbers AS SELECT '
-			|| string_agg(format('true AS "%s"', n), ', ' ORDER BY n) FROM generate_series(1, 300) n);
+			|| string_agg(format('true AS "%s"', n), ', ' ORDER BY n) FROM generate_series(1, 82) n);
 	END IF;
 END $$;
 
@@ -72,7 +72,7 @@ BEGIN
 			WHERE NOT kafka_relay_NAME.is_portable_function(id::oid, is_in_c))
 		AND NOT EXISTS (SELECT FROM unnest(kafka_relay_NAME.list_field_values(tree, 'opno')) id WHERE id >= 10000)
 		AND NOT EXISTS (SELECT FROM unnest(kafka_relay_NAME.list_field_values(tree, 'varattno')) n
-			WHERE n NOT BETWEEN 1 AND 300);
+			WHERE n NOT BETWEEN 1 AND 82);
 END $$;
 
 -- Returns the expression of a stored generated column that the relay computes, with numbers as the names of columns.

@@ -46,22 +46,3 @@ BEGIN
 	notes := to_jsonb(ARRAY(
 		SELECT body FROM kafka_relay_NAME.message WHERE ((body ->> 'until')::pg_lsn <= confirmed) IS NOT TRUE));
 END $$;
-
--- Returns for each table's OID the columns that a Relation message of pgoutput would have at present.  A new relay
--- compares the older messages in the slot with these (../receiver/adoption.sql).
---
---   optional   older rows have null in this column, so an older message may lack it
---   replaced   since the slot's catalog_xmin a column may have been dropped and a later one added.  So a message with
---              the same names and types may stand for other columns
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_shapes(tables oid[]) RETURNS jsonb LANGUAGE sql STABLE AS $$
-	SELECT jsonb_object_agg(id, (
-		SELECT jsonb_build_object(
-			'columns', coalesce(jsonb_agg(jsonb_build_object('name', attname, 'type', atttypid::bigint,
-				'optional', NOT attnotnull AND NOT atthasmissing AND NOT atthasdef) ORDER BY attnum)
-				FILTER (WHERE NOT attisdropped AND kafka_relay_NAME.is_copied(attgenerated)), '[]'),
-			'replaced', min(attnum) FILTER (WHERE attisdropped AND is_recent)
-				< max(attnum) FILTER (WHERE NOT attisdropped AND is_recent))
-		FROM pg_attribute a, LATERAL (SELECT age(a.xmin) BETWEEN 0 AND age(s.catalog_xmin)) r (is_recent)
-		WHERE attrelid = id AND attnum > 0))
-	FROM unnest(tables) id, pg_replication_slots s WHERE slot_name = 'kafka_relay_NAME'
-$$;

@@ -49,7 +49,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_find_trusted(text, text, pg_lsn) IS 'internal: where a failover has left a history';
 
--- Prepares the new, empty copies for the backlog.  "shapes" is the result of list_shapes() in ../at_source/notes.sql.
+-- Prepares the new, empty copies for the backlog.  "shapes" is the result of ../queries/message_shapes.sql.
 --
 -- The topics are still valid, so filling a copy must cause neither a snapshot nor a warning.  Pipelines read rows from
 -- the source until the copy is filled, as they do when the option "store" begins to include a table.

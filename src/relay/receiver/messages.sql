@@ -18,6 +18,7 @@ DECLARE
 		WHEN earlier ->> 'proven' IS NULL AND present -> 'history' <> earlier -> 'history'
 			THEN 'the source has failed over or was upgraded' END;
 BEGIN
+	PERFORM kafka.relay_follow_readings(coalesce(received ->> 'number', received ->> 'heartbeat')::bigint);
 	PERFORM kafka.relay_follow_store();
 	UPDATE kafka.relay SET heartbeat = present;
 	IF why IS NOT NULL THEN
@@ -96,7 +97,8 @@ COMMENT ON FUNCTION kafka.relay_follow(jsonb) IS 'internal: acts on a message of
 
 CREATE FUNCTION kafka.relay_receive() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	PERFORM kafka.relay_follow(kafka.relay_expand_siblings(NEW.body)) WHERE NOT NEW.body ? 'note';
+	PERFORM kafka.relay_follow(message), kafka.relay_note_streamed(kafka.relay_list_reported(message))
+	FROM kafka.relay_expand_siblings(NEW.body) message WHERE NOT NEW.body ? 'note';
 	RETURN NULL;
 END $$;
 COMMENT ON FUNCTION kafka.relay_receive() IS 'internal: the trigger on the copy of the source''s table of messages';

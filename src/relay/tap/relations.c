@@ -12,6 +12,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_enum.h"
 #include "catalog/pg_type.h"
 #include "common/hashfn.h"
 #include "fmgr.h"
@@ -29,11 +30,14 @@
 #include "own_catalog/relatives.h"
 #include "own_catalog/statement.h"
 #include "publishing/sent_table.h"
+#include "relay/descriptions.h"
 #include "relay/source.h"
 #include "relay/tap/relations.h"
 #include "relay/tap/upstream.h"
 
+PG_FUNCTION_INFO_V1(tk_relay_allow_new_labels);
 PG_FUNCTION_INFO_V1(tk_relay_list_hidden);
+PG_FUNCTION_INFO_V1(tk_relay_streamed_xid);
 
 /*
  * A commit is in the stream before queries see it, and for long if it waits for a synchronous standby.  That matters if
@@ -46,33 +50,6 @@ PG_FUNCTION_INFO_V1(tk_relay_list_hidden);
 #define HAS_TRIGGERS \
 	"current_setting('event_triggers', true) IS DISTINCT FROM 'off' " \
 	"AND EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'kafka_relay_NAME_ddl' AND evtenabled = 'A')"
-
-/*
- * DETACH replaces the catalog row of each column, but not those of the system columns.  So a table has never left a
- * parent if one command has written a row of each sort.
- */
-#define WAS_NEVER_DETACHED \
-	"EXISTS (SELECT FROM pg_attribute a JOIN pg_attribute s USING (attrelid) " \
-	"WHERE attrelid = ($1::jsonb ->> 'oid')::oid AND a.attnum > 0 AND s.attnum = -1 AND a.xmin = s.xmin " \
-	"AND a.cmin = s.cmin)"
-
-/* A transaction that is older than the slot's catalog_xmin has ended before any change that the slot still sends. */
-#define LIST_STEADY_COLUMNS \
-	"ARRAY(SELECT attnum FROM pg_attribute a, pg_replication_slots WHERE attrelid = id AND attnum > 0 " \
-	"AND slot_name = 'kafka_relay_NAME' AND age(a.xmin) > age(catalog_xmin))"
-
-#define READ_CATALOG \
-	"WITH RECURSIVE line (id) AS (SELECT ($1::jsonb ->> 'oid')::oid " \
-	"UNION SELECT inhparent FROM line JOIN pg_inherits ON inhrelid = id), " \
-	"types (reference) AS MATERIALIZED (SELECT kafka_relay_NAME.refer_to_type((c ->> 'type')::oid) " \
-	"FROM jsonb_array_elements($1::jsonb -> 'columns') c) " \
-	"SELECT jsonb_build_object('references', ARRAY(TABLE types), " \
-	"'types', ARRAY(SELECT kafka_relay_NAME.describe_type(reference) FROM types WHERE reference <> '{}'), " \
-	"'tables', ARRAY(SELECT d || jsonb_build_object('steady', " LIST_STEADY_COLUMNS ") " \
-	"FROM line, kafka_relay_NAME.describe_table(id) d WHERE d ->> 'is' = 'table' " \
-	"ORDER BY kafka_relay_NAME.count_ancestors(id)), " \
-	"'has_triggers', " HAS_TRIGGERS ", 'never_detached', " WAS_NEVER_DETACHED ", " \
-	"'wanted', ARRAY(SELECT id::bigint FROM line WHERE kafka_relay_NAME.is_wanted(id)))"
 
 /* The transactions that have written the table's catalog rows.  No row: the query doesn't see transaction $2 yet. */
 #define READ_WRITERS \
@@ -103,8 +80,8 @@ tk_close_catalog_connection(void)
 	source = NULL;
 }
 
-static TkTextRows
-ask_source(const char *sql, int nargs, const char *const *args)
+static TkSource *
+connect_for_catalog(void)
 {
 	if (source == NULL)
 	{
@@ -115,15 +92,22 @@ ask_source(const char *sql, int nargs, const char *const *args)
 		source = tk_connect_source(tk_tapped_relay->conninfo, tk_tapped_relay->login, false, NULL);
 		MemoryContextSwitchTo(caller);
 	}
-	return tk_ask_source(source, tk_tapped_relay, sql, nargs, args);
+	return source;
 }
 
+static TkTextRows
+ask_source(const char *sql, int nargs, const char *const *args)
+{
+	return tk_ask_source(connect_for_catalog(), tk_tapped_relay, sql, nargs, args);
+}
+
+/* The relay is loaded again, because its patterns may have changed since this worker has started. */
 static const char *
 read_catalog(const char *relation)
 {
 	while (ask_source(FIND_UNSEEN_DDL, TK_ARGS(psprintf("%u", tk_streamed_xid))).nrows > 0)
 		tk_nap(TK_TICK_MS / 2);
-	return tk_text_at(ask_source(READ_CATALOG, TK_ARGS(relation)), 0, 0);
+	return tk_describe_relation(connect_for_catalog(), tk_require_relay(tk_tapped_relay->name), relation);
 }
 
 /* Returns a hash of the message, and of what both servers know of its table.  0: one of them can't tell. */
@@ -192,6 +176,7 @@ tk_follow_relation(StringInfoData message, const Bitmapset *nullable)
 	const char *catalog;
 	uint64		hash;
 
+	(void) tk_relay_query("SELECT kafka.relay_note_streamed(ARRAY[$1::oid])", TK_ARGS(psprintf("%u", unchanged->id)));
 	if (tk_relay_query("SELECT WHERE kafka.relay_trusts_relation($1::jsonb)", TK_ARGS(relation)).nrows > 0)
 		return;
 	hash = hash_table_state(unchanged->id, relation);
@@ -232,4 +217,24 @@ tk_relay_list_hidden(PG_FUNCTION_ARGS)
 		(void) accumArrayResult(names, CStringGetTextDatum(lfirst(lc)), false, TEXTOID, names->mcontext);
 	tk_end_section(&saved);
 	PG_RETURN_DATUM(makeArrayResult(names, CurrentMemoryContext));
+}
+
+/* SQL: kafka.relay_streamed_xid() returns bigint.  It is 0 outside the apply worker. */
+Datum
+tk_relay_streamed_xid(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_INT64(tk_streamed_xid);
+}
+
+/*
+ * SQL: kafka.relay_allow_new_labels() returns void
+ *
+ * PostgreSQL refuses an uncommitted label, because a rollback could leave it in an index.  But a transaction that
+ * follows readings writes no row of a copy.
+ */
+Datum
+tk_relay_allow_new_labels(PG_FUNCTION_ARGS)
+{
+	AtEOXact_Enum();
+	PG_RETURN_VOID();
 }

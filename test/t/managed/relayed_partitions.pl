@@ -144,8 +144,6 @@ foreach my $case (
 }
 query($source, 'DROP FUNCTION keep CASCADE; INSERT INTO t_days SELECT i, i, i FROM generate_series(0, 33) i');
 has_copies($relay, $source, '... and the copies follow', 't_days.*|t_base.*');
-is(query($source, q(SELECT kafka_relay_rq.list_objects('3') EXCEPT SELECT kafka_relay_rq.list_objects())),
-	'', 'a brief survey has the digests of a full one');
 query($source, <<'SQL');
 BEGIN;
 ALTER EVENT TRIGGER kafka_relay_rq_ddl DISABLE;
@@ -154,7 +152,7 @@ ALTER EVENT TRIGGER kafka_relay_rq_ddl ENABLE ALWAYS;
 COMMIT;
 SQL
 my $surveyed = q(SELECT count(*) FROM kafka.relay_table WHERE description @> '{"columns": [{"name": "unreported"}]}');
-ok(wait_until(sub { query($relay, $surveyed) == 39 }, 'the survey'), '... and finds a migration of many partitions');
+ok(wait_until(sub { query($relay, $surveyed) == 39 }, 'the survey'), 'a survey finds a migration of many partitions');
 is(try_sql($source, 'BEGIN; ALTER TABLE t_days DROP CONSTRAINT t_days_pkey; DELETE FROM t_days; ROLLBACK'),
 	'', 'many partitions stay writable without their key');
 query($source, 'DROP TABLE t_days, t_base CASCADE');
@@ -183,7 +181,7 @@ foreach my $case (
 		$loss, '... with a warning if changes may be missing');
 }
 
-# Version 1.4 could leave a copy like this. A start begins with a full survey, which otherwise pauses for long.
+# Version 1.4 could leave a copy like this.
 query($relay, 'ALTER TABLE sibling DETACH PARTITION sibling_2');
 query($source, 'INSERT INTO sibling VALUES (1)');
 $relay->restart;
