@@ -24,7 +24,7 @@ PGFILEDESC = "transactional_kafka - committed transactions in Kafka, exactly onc
 DOCS := $(filter-out %.md,$(wildcard doc/*))
 PAGES := $(wildcard doc/*.md README.md CHANGELOG.md SECURITY.md)
 LINKED_FILES := $(wildcard LICENSE examples/*.* examples/*/*.* src/README src/*/README test/bench/README.md)
-EXTRA_CLEAN = $(OBJS:.o=.d) src/relay/source.inc
+EXTRA_CLEAN = $(OBJS:.o=.d) src/relay/source.inc $(QUERIES)
 REGRESS = $(patsubst sql/%.sql,%,$(sort $(wildcard sql/*.sql)))
 
 PG_CONFIG ?= pg_config
@@ -118,9 +118,15 @@ $(SCRIPT)%.sql: sql/schema/begin.sql sql/migrations/%.sql Makefile
 # The library has the script that a relay runs at its source, as a string for each line.
 src/relay/source.o: src/relay/source.inc
 src/relay/source.inc: $(patsubst %,src/relay/at_source/%.sql,\
-		settings formulas schema messages types publishing identities siblings tables survey ranges values commands \
+		settings formulas schema messages types publishing identities siblings tables survey former commands \
 		retention excluded triggers notes rights)
 	sed -e 's/[\\"?]/\\&/g' -e 's/.*/"&\\n",/' $^ >$@
+
+# Each plain query that a relay sends to its source becomes one string, without its comment lines.
+QUERIES = $(patsubst %.sql,%.inc,$(wildcard src/relay/queries/*.sql))
+src/relay/queries/%.inc: src/relay/queries/%.sql
+	sed -e '/^\s*--/d' -e 's/[\\"?]/\\&/g' -e 's/.*/"&\\n"/' $< >$@
+$(filter src/relay/%,$(OBJS)): | $(QUERIES)
 
 $(OBJS): Makefile
 -include $(OBJS:.o=.d)

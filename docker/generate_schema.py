@@ -193,8 +193,9 @@ def make_source() -> Schema:
         "exclude": describe(any_of(patterns, NULL), "regular expressions for the tables that are left out"),
     }
     forms = {"store": any_of({"enum": ["auto"]}, refer("switch"), STRING), "confirm": one_word(["kafka", "disk"]),
-             "adopt": refer("switch"), "allow_publications": patterns, "login": one_word(["password", "aws"])}
-    forms = choose(forms, re.findall(r'"(\w+)\\"', find_all(r'errhint\("Besides (.*)', "src/relay/calls.c")[0]))
+             "adopt": refer("switch"), "allow_publications": patterns, "login": one_word(["password", "aws"]),
+             "trust_table_owners": refer("switch")}
+    forms = choose(forms, re.findall(r'"(\w+)\\"', find_all(r'errhint\("Besides (.*\n.*)', "src/relay/calls.c")[0]))
     switches = read_json_macro("TK_RELAY_DEFAULT_OPTIONS")
     defaults = read_json_macro("TK_RELAY_OWN_DEFAULTS") | switches | {"login": "password"}
     texts = read_descriptions("Options of a relay")

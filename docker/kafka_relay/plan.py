@@ -18,7 +18,7 @@ from .permission import Permission, Refusal, list_texts
 from .pipeline import OWN_NAMES, PipelineStep
 from .problems import NoServer, Problem, Problems, log, make_printable, raise_all
 from .progress import show_progress
-from .remarks import shorten, warn_of_differing_topics, warn_of_left_out, warn_of_unreadable
+from .remarks import shorten, warn_of_differing_topics, warn_of_left_out, warn_of_owners_code, warn_of_unreadable
 from .removals import Removed, omit_removed
 from .scratch import open_scratch_session
 from .session import Facts, Notice, Session
@@ -93,6 +93,7 @@ class Plan:
         if trial.has_valid_relay and (trial.relay.expects_tables() or not all(
                 outcome.step.exists for outcome in trial.outcomes)):
             self.warnings += warn_of_left_out(trial.preview.tables.values())
+            self.warnings += warn_of_owners_code(trial.preview.tables.values())
 
         # With an error of the source this warning would only repeat its cause.
         if trial.preview.failure and not trial.problems:
@@ -143,7 +144,7 @@ class Plan:
             unreadable = {name: root for name, root in self.trial.preview.list_unreadable(store).items()
                           if name in tables}
             self.warnings += warn_of_unreadable(pipeline, unreadable, store)
-            tables -= unreadable.keys()
+            tables -= unreadable.keys() | self.trial.preview.list_withheld(store)
         for name in sorted(tables):
             yield f"+ snapshot of table {name}, {self.estimate_rows(name)}"
         if had and not has:

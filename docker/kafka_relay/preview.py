@@ -29,6 +29,7 @@ FIND_IDENTITY = f"""SELECT * FROM pg_index WHERE indrelid = c.oid
         OR %(takes_index)s AND c.relkind = 'r' AND c.relreplident IN ('d', 'i') AND {IS_FITTING})
     ORDER BY NOT indisreplident, NOT indisprimary, indnkeyatts, indexrelid LIMIT 1"""
 
+# OWNERS_CODE stands for src/relay/queries/owners_code.sql.
 LIST_TABLES = f"""
 SELECT n.nspname, c.relname, format('%%I.%%I', n.nspname, c.relname),
     (SELECT sum(reltuples)::bigint FROM pg_class p WHERE relkind = 'r' AND reltuples >= 0
@@ -54,7 +55,11 @@ SELECT n.nspname, c.relname, format('%%I.%%I', n.nspname, c.relname),
     (SELECT sum(p.relpages + coalesce(t.relpages, 0)) * current_setting('block_size')::int
         FROM pg_class p LEFT JOIN pg_class t ON t.oid = p.reltoastrelid
         WHERE p.relkind = 'r' AND p.oid = ANY (c.oid || ARRAY(SELECT relid::oid FROM pg_partition_tree(c.oid)))
-            AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = p.oid AND {IS_FITTING}))
+            AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = p.oid AND {IS_FITTING})),
+    NOT %(trusts_owners)s AND EXISTS (
+        SELECT FROM unnest(c.oid || ARRAY(SELECT relid::oid FROM pg_partition_tree(c.oid))) wanted (id)
+        WHERE (SELECT relkind = 'r' AND NOT pg_has_role(relowner, 'USAGE') FROM pg_class WHERE oid = wanted.id)
+            AND EXISTS (SELECT FROM pg_index WHERE indrelid = wanted.id AND {IS_FITTING}) AND EXISTS (OWNERS_CODE))
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
     JOIN pg_class r ON r.oid = CASE WHEN c.relispartition THEN pg_partition_root(c.oid)::oid ELSE c.oid END
     JOIN pg_namespace rn ON rn.oid = r.relnamespace, concat(rn.nspname, '.', r.relname) name
@@ -82,15 +87,17 @@ class SourceTable:
     generated_columns: list[str]
     left_out_partitions: list[str]
     bytes_without_ranges: int | None  # an estimate; None: a unique index lets the relay read all rows at the source
+    has_owners_code: bool  # an index could run code of the table's owner, so the relay's role won't read it by ranges
 
 
-def list_source_tables(conninfo: str, relay: Relay, with_leaves: bool) -> list[SourceTable]:
+def list_source_tables(conninfo: str, relay: Relay, with_leaves: bool, owners_code: str) -> list[SourceTable]:
     try:
         with psycopg.connect(conninfo, connect_timeout=10, client_encoding="UTF8") as connection:
             connection.execute("SET TRANSACTION READ ONLY; SET LOCAL search_path = pg_catalog, pg_temp; "
                                "SET LOCAL statement_timeout = '30s'; SET LOCAL lock_timeout = '2s'; "
                                "SET LOCAL jit = off")
-            rows = connection.execute(LIST_TABLES, {
+            rows = connection.execute(LIST_TABLES.replace("OWNERS_CODE", owners_code), {
+                "trusts_owners": relay.options.get("trust_table_owners") is True,
                 "with_leaves": with_leaves, "include": relay.include, "exclude": relay.exclude,
                 "generated": relay.options.get("generated_columns") is not False,
                 "computed": relay.options.get("computed_columns") is not False,
@@ -156,8 +163,10 @@ class Preview:
     @cached_property
     def tables(self) -> dict[str, SourceTable]:
         """Returns what the relay's patterns match. The source is asked once, and only if somebody needs the answer."""
+        owners_code = str(self.session.fetch("SELECT kafka.relay_get_code_query()"))
         try:
-            return {each.qualified: each for each in list_source_tables(self.conninfo, self.relay, self.with_leaves)}
+            return {each.qualified: each
+                    for each in list_source_tables(self.conninfo, self.relay, self.with_leaves, owners_code)}
         except Problem as problem:
             self.failure = problem
             return {}
@@ -181,6 +190,12 @@ class Preview:
                 if room <= 0:
                     unstored.add(table.qualified)
         return {name: self.tables[root] for name in sizes if (root := self.tables[name].root or name) in unstored}
+
+    def list_withheld(self, store: str | bool) -> set[str]:
+        """Returns the tables that the relay won't read because of code of their owners, and won't store either."""
+        return {name for name, each in self.tables.items() if each.has_owners_code and not self.session.fetch(
+            "SELECT kafka.relay_is_auto(s) OR kafka.relay_matches_store(s, %s) FROM jsonb_extract_path(%s, 'store') s",
+            vars(self.tables.get(each.root or name, each)), {"store": store})}
 
     def add_tables(self) -> bool:
         """Returns whether the caller's transaction now has all tables that the relay will have."""

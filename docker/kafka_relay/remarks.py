@@ -44,6 +44,15 @@ def warn_of_left_out(tables: Iterable[SourceTable]) -> Iterator[Problem]:
                 if kind == UNCOMPUTED else "If consumers need these rows, keep them in ordinary tables."))
 
 
+def warn_of_owners_code(tables: Iterable[SourceTable]) -> Iterator[Problem]:
+    if names := [each.qualified for each in tables if each.has_owners_code and not (each.root or each.left_out_as)]:
+        yield Problem("the relay will not read these tables by ranges, because their indexes could run code of their "
+                      f"owners with the rights of its role: {join_first(names)}",
+                      'With "store: auto" it stores them whatever their size, and all changes wait while one is '
+                      "copied. A table that it doesn't store gets no snapshot.",
+                      'If you trust the owners of your tables, write this below "source": trust_table_owners: true')
+
+
 def warn_of_unreadable(pipeline: str, tables: dict[str, SourceTable], store: str | bool) -> Iterator[Problem]:
     """tables: each with its root, by whose name "store" decides"""
     if tables:

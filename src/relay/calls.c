@@ -233,6 +233,23 @@ take_login(TkRelay *relay, const char *given)
 	return tk_text_at(parts, 0, 0);
 }
 
+/* Returns the other options.  The source doesn't know this one either. */
+static const char *
+take_trust(TkRelay *relay, const char *given)
+{
+	TkTextRows	parts = tk_relay_query("SELECT $1::jsonb - 'trust_table_owners', t, jsonb_typeof(t) <> 'boolean' "
+									   "FROM jsonb_extract_path($1::jsonb, 'trust_table_owners') t", TK_ARGS(given));
+
+	if (tk_bool_at(parts, 0, 2))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid value for option \"%s\" of a relay", "trust_table_owners"),
+				 errhint("Write true or false without quotes.")));
+	if (tk_text_at(parts, 0, 1) != NULL)
+		relay->trusts_owners = tk_bool_at(parts, 0, 1);
+	return tk_text_at(parts, 0, 0);
+}
+
 /* Returns the other options.  Only a new relay looks at this one, so it isn't stored. */
 static const char *
 take_publications(TkRelay *relay, const char *given)
@@ -258,7 +275,7 @@ take_own_options(TkRelay *relay, const char *given)
 										"FROM jsonb_each($2::jsonb) WHERE $1::jsonb -> key = 'null'",
 										TK_ARGS(given, TK_RELAY_OWN_DEFAULTS));
 
-	given = take_publications(relay, tk_text_at(filled, 0, 0));
+	given = take_trust(relay, take_publications(relay, tk_text_at(filled, 0, 0)));
 	return take_login(relay, take_handover(relay, take_store(relay, given)));
 }
 
@@ -282,8 +299,9 @@ change_options(TkRelay *relay, const char *given)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("invalid options of a relay: %s", given),
-				 errhint("Besides \"store\", \"confirm\", \"adopt\", \"allow_publications\" and \"login\" there "
-						 "are these options, each true or false, with their defaults: %s", TK_RELAY_DEFAULT_OPTIONS)));
+				 errhint("Besides \"store\", \"confirm\", \"adopt\", \"allow_publications\", \"login\" and "
+						 "\"trust_table_owners\" there are these options, each true or false, with their "
+						 "defaults: %s", TK_RELAY_DEFAULT_OPTIONS)));
 	relay->options = tk_text_at(tk_relay_query("SELECT $1::jsonb || jsonb_strip_nulls($2::jsonb || $3::jsonb)",
 											   TK_ARGS(TK_RELAY_DEFAULT_OPTIONS, relay->options, given)), 0, 0);
 	relay->old_defaults = tk_text_at(tk_relay_query("SELECT $1::jsonb - ARRAY(SELECT jsonb_object_keys($2::jsonb))",
@@ -303,9 +321,14 @@ store_options(const TkRelay *relay)
 		(void) tk_relay_query("UPDATE kafka.relay SET confirm = $1", TK_ARGS(relay->confirms_kafka ? "kafka" : "disk"));
 		tk_all_definitions_change();
 	}
-	if (has_new_options || relay->login != stored->login)
-		(void) tk_relay_query("UPDATE kafka.relay SET options = $1::jsonb || $2::jsonb",
-							  TK_ARGS(relay->options, relay->login == TK_LOGIN_AWS ? "{\"login\": \"aws\"}" : "{}"));
+	if (has_new_options || relay->login != stored->login || relay->trusts_owners != stored->trusts_owners)
+		(void) tk_relay_query("UPDATE kafka.relay SET options = $1::jsonb || $2::jsonb || $3::jsonb",
+							  TK_ARGS(relay->options, relay->login == TK_LOGIN_AWS ? "{\"login\": \"aws\"}" : "{}",
+									  relay->trusts_owners ? "{\"trust_table_owners\": true}" : "{}"));
+
+	/* "store": "auto" then asks again which tables have ranges. */
+	if (relay->trusts_owners != stored->trusts_owners)
+		(void) tk_relay_query("UPDATE kafka.relay_table SET source_bytes = NULL WHERE is_automatic", TK_NO_ARGS);
 	if (has_new_options && !tk_uses_event_triggers(relay))
 		ereport(WARNING,
 				(errmsg("relay \"%s\" has no event triggers, and finds some migrations only after seconds",
@@ -384,6 +407,7 @@ is_repeated_call(const TkRelay *relay)
 
 	return existing != NULL && existing->created && existing->conninfo != NULL && relay->conninfo != NULL &&
 		strcmp(existing->conninfo, relay->conninfo) == 0 && existing->login == relay->login &&
+		existing->trusts_owners == relay->trusts_owners &&
 		tk_relay_query("SELECT FROM kafka.relay WHERE unfinished AND store = $4::jsonb "
 					   "AND (name, include, exclude) IS NOT DISTINCT FROM ($1, $2, $3) "
 					   "AND $5::jsonb || $6::jsonb = $7::jsonb",

@@ -45,6 +45,7 @@ struct TkSource
 	const char *conninfo;		/* without a token */
 	TkLogin		login;
 	TkTick		tick;
+	bool		is_replication;
 	char		process[PROCESS_NAME_LEN];	/* empty: silence is not inquired into, but ends the connection */
 	int64		silent_us;		/* when the connection counts as silent */
 	bool		seemed_dead;	/* at the last inquiry */
@@ -223,6 +224,7 @@ try_connection(const char *conninfo, TkLogin login, bool replication, TkTick tic
 	source->conninfo = pstrdup(conninfo);
 	source->login = login;
 	source->tick = tick;
+	source->is_replication = replication;
 	source->cleanup.func = close_with_context;
 	source->cleanup.arg = source;
 	MemoryContextRegisterResetCallback(CurrentMemoryContext, &source->cleanup);
@@ -290,6 +292,30 @@ tk_connect_source(const char *conninfo, TkLogin login, bool replication, TkTick 
 	return source;
 }
 
+/*
+ * Raises the error that a query has put into the name of a parameter, if there is one: see kafka.relay_compose_error().
+ * The source's message then has a part such as "relay error 40001: the message // the hint // ".
+ */
+static void
+raise_composed_error(const char *code, const char *text)
+{
+	const char *marker = "relay error ";
+	const char *found = strstr(text, marker);
+	const char *hint = found != NULL ? strstr(found, " // ") : NULL;
+	const char *end = hint != NULL ? strstr(hint + strlen(" // "), " // ") : NULL;
+	const char *message;
+
+	if (end == NULL || (strcmp(code, "42704") != 0 && strcmp(code, "42602") != 0))
+		return;
+	code = found + strlen(marker);
+	message = Min(code + strlen("40001: "), hint);
+	ereport(ERROR,
+			(errcode(MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4])),
+			 errmsg("the source answers: %.*s", (int) (hint - message), message),
+			 end > hint + strlen(" // ") ?
+			 errhint("At the source: %s", pnstrdup(hint, end - hint) + strlen(" // ")) : 0));
+}
+
 static void
 check_result(const TkSource *source)
 {
@@ -300,6 +326,7 @@ check_result(const TkSource *source)
 		return;
 	if (code == NULL || strlen(code) != 5)
 		raise_lost(source);
+	raise_composed_error(code, PQresultErrorField(source->result, PG_DIAG_MESSAGE_PRIMARY));
 
 	/* A timeout at the source is no cancellation of this process. */
 	if (strcmp(code, "57014") == 0)
@@ -324,7 +351,8 @@ await_results(TkSource *source)
 		if ((result = PQgetResult(source->conn)) == NULL)
 			break;
 		if (source->result != NULL &&
-			(PQresultStatus(source->result) == PGRES_FATAL_ERROR || PQresultStatus(result) == PGRES_COMMAND_OK))
+			(PQresultStatus(source->result) == PGRES_FATAL_ERROR || PQresultStatus(result) == PGRES_COMMAND_OK ||
+			 (PQresultStatus(result) == PGRES_TUPLES_OK && PQnfields(result) == 0 && PQnfields(source->result) > 0)))
 			PQclear(result);
 		else
 			keep_result(source, result);
@@ -334,11 +362,24 @@ await_results(TkSource *source)
 	check_result(source);
 }
 
+/* Returns statements that run a query with its arguments.  A walsender takes no arguments by the protocol. */
+static char *
+embed_arguments(const char *sql, int nargs, const char *const *args)
+{
+	StringInfo	list = makeStringInfo();
+
+	for (int i = 0; i < nargs; i++)
+		appendStringInfo(list, "%s%s", i > 0 ? ", " : "", args[i] != NULL ? quote_literal_cstr(args[i]) : "NULL");
+	return psprintf("PREPARE once AS %s; EXECUTE once (%s); DEALLOCATE once", sql, list->data);
+}
+
 TkTextRows
 tk_source_query(TkSource *source, const char *sql, int nargs, const char *const *args)
 {
 	TkTextRows	rows;
 
+	if (nargs > 0 && source->is_replication)
+		return tk_source_query(source, embed_arguments(sql, nargs, args), TK_NO_ARGS);
 	if (!(nargs > 0 ? PQsendQueryParams(source->conn, sql, nargs, NULL, args, NULL, NULL, 0) : PQsendQuery(source->conn,
 																										   sql)))
 		raise_lost(source);

@@ -12,7 +12,8 @@
 #include "relay/conninfo.h"
 
 /* The defaults of a relay's options: of those that only the relay knows, and of those that its source knows too */
-#define TK_RELAY_OWN_DEFAULTS "{\"store\": \"auto\", \"confirm\": \"kafka\", \"adopt\": true}"
+#define TK_RELAY_OWN_DEFAULTS \
+	"{\"store\": \"auto\", \"confirm\": \"kafka\", \"adopt\": true, \"trust_table_owners\": false}"
 #define TK_RELAY_DEFAULT_OPTIONS \
 	"{\"children\": true, \"event_triggers\": true, \"computed_columns\": true, \"generated_columns\": true, " \
 	"\"set_replica_identity\": null}"
@@ -36,6 +37,7 @@ typedef struct TkRelay
 	const char *role;			/* with which it logs in at the source; NULL: that is the administrator */
 	bool		created;
 	bool		confirms_kafka;
+	bool		trusts_owners;	/* the option trust_table_owners */
 	bool		adopts;			/* it takes the slot of a lost relay, and has not passed that slot's backlog yet */
 	bool		awaits_heirs;	/* ... and its stream must not begin yet */
 	const char *given;			/* in create_relay(): the options of the call */

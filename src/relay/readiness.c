@@ -91,6 +91,17 @@ PG_FUNCTION_INFO_V1(tk_relay_list_source);
 	"UNION ALL SELECT false FROM pg_publication WHERE pubname ~ " TK_PUBLICATION_NAMES \
 	" UNION ALL SELECT false FROM " more " ORDER BY 1 DESC"
 
+/*
+ * Returns the GRANT for the owners as which the login would read (queries/create_reader.sql), and which may not have
+ * temporary objects.  A superuser can give them a function anyway.
+ */
+#define PROPOSE_TEMPORARY \
+	"SELECT format('GRANT TEMPORARY ON DATABASE %I TO ', current_database()) || string_agg(owner::regrole::text, ', ') " \
+	"FROM (SELECT DISTINCT relowner FROM pg_publication p JOIN pg_publication_rel ON prpubid = p.oid " \
+	"JOIN pg_class c ON c.oid = prrelid WHERE pubname ~ " TK_PUBLICATION_NAMES ") o (owner) " \
+	"WHERE pg_has_role(owner, 'USAGE') AND NOT pg_has_role(owner, current_user, 'MEMBER') " \
+	"AND NOT has_database_privilege(owner, current_database(), 'TEMPORARY') AND current_setting('is_superuser') = 'off'"
+
 /* One step of the check, which may raise an error */
 typedef struct Trial
 {
@@ -398,8 +409,7 @@ tk_check_source(TkRelay *relay)
 void
 tk_check_table_owners(TkSource *source, const TkRelay *relay)
 {
-	const char *grant = tk_text_at(tk_ask_source(source, relay, "SELECT kafka_relay_NAME.propose_temporary("
-												 "ARRAY(SELECT kafka_relay_NAME.list_published()))", TK_NO_ARGS), 0, 0);
+	const char *grant = tk_text_at(tk_ask_source(source, relay, PROPOSE_TEMPORARY, TK_NO_ARGS), 0, 0);
 
 	if (grant != NULL)
 		ereport(WARNING,

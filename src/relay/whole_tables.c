@@ -19,11 +19,12 @@
 #include "base/failpoint.h"
 #include "base/subtransaction.h"
 #include "own_catalog/relay_copies.h"
+#include "relay/descriptions.h"
 #include "relay/doubts.h"
 #include "relay/entry.h"
 #include "relay/first_rows.h"
 #include "relay/meeting.h"
-#include "relay/source.h"
+#include "relay/ranges/plans.h"
 #include "relay/tap/apply_limit.h"
 #include "relay/watch.h"
 #include "relay/whole_tables.h"
@@ -41,32 +42,22 @@
 	"FROM kafka.relay_table t WHERE doubt IS NOT NULL AND retry_at IS NULL AND " HAS_NO_RANGES \
 	" FOR UPDATE SKIP LOCKED))"
 
-#define DIGEST_OF(table) "(SELECT string_agg(d ->> 'digest', '') FROM kafka_relay_NAME.describe_table(" table ") d)"
-
 /* If the connection goes silent, the source releases the table's lock by itself. */
-#define DESCRIBE_IN_SNAPSHOT \
-	"SAVEPOINT locked; SET LOCAL idle_in_transaction_session_timeout = '30s'; " \
-	"SELECT format('%%I.%%I', d ->> 'schema', d ->> 'name'), " DIGEST_OF("%1$s") ", d -> 'file', " \
-	"jsonb_build_array(d -> 'columns', d -> 'membership'), d @? '$.columns.inputs.type()' " \
-	"FROM kafka_relay_NAME.describe_table(%1$s) d WHERE d ->> 'is' = 'table'"
+#define BEGIN_ATTEMPT \
+	"SAVEPOINT locked; SET LOCAL idle_in_transaction_session_timeout = '30s'; SET LOCAL constraint_exclusion = off"
 
-/* Finds an index or statistics whose expression has a function or type that a role other than a superuser controls. */
-#define FIND_OWNERS_CODE \
-	"SELECT pg_describe_object(classid, objid, 0) FROM pg_depend WHERE (classid, objid) IN (" \
-	"SELECT 'pg_class'::regclass, indexrelid FROM pg_index WHERE indrelid = $1 " \
-	"AND num_nonnulls(indexprs, indpred) > 0 " \
-	"UNION ALL SELECT 'pg_statistic_ext'::regclass, oid FROM pg_statistic_ext WHERE stxrelid = $1) " \
-	"AND (refclassid, refobjid) IN (" \
-	"SELECT 'pg_proc'::regclass, p.oid FROM pg_proc p JOIN pg_roles r ON r.oid = proowner WHERE NOT rolsuper " \
-	"UNION ALL SELECT 'pg_operator'::regclass, o.oid FROM pg_operator o JOIN pg_roles r ON r.oid = oprowner " \
-	"WHERE NOT rolsuper UNION ALL SELECT 'pg_type'::regclass, oid FROM pg_type WHERE typtype NOT IN ('b', 'e')) " \
-	"AND NOT pg_has_role((SELECT relowner FROM pg_class WHERE oid = $1), current_user, 'MEMBER') LIMIT 1"
+/* Returns the shape and the file of a copy that has these digests, and whether it has generated columns. */
+#define DESCRIBE_FITTING \
+	"SELECT jsonb_build_array(d -> 'columns', d -> 'membership'), d -> 'file', d @? '$.columns.inputs.type()' " \
+	"FROM (SELECT description FROM kafka.relay_table WHERE \"table\" = $1::oid) t (d) " \
+	"WHERE kafka.relay_fits_read($1::oid, $2::jsonb)"
 
 typedef struct Attempt
 {
 	TkDoubt    *doubt;			/* as of the meeting */
-	const char *digest;			/* at the source */
+	const char *digests;		/* in the meeting's snapshot */
 	const char *file;
+	bool		is_query;		/* the rows come from a query, and not from a plain COPY */
 	Snapshot	snapshot;
 	int64		begun_us;
 	bool		is_last;		/* of its meeting */
@@ -96,49 +87,60 @@ list_attempts(const TkRelay *relay, bool differing)
 }
 
 /*
- * Only a query can read generated columns.  Its planner evaluates constant parts of the table's index expressions, so
- * we refuse a table whose owner could run code that way with our rights.
+ * Refuses a table whose owner could run code with the relay's rights when a query of it is planned.  Only a query can
+ * read generated columns.  The option "trust_table_owners" allows that to an ordinary login.
  */
-static char *
-compose_copy_of_query(const TkDoubt *doubt, const char *name)
+static void
+refuse_owners_code(const TkDoubt *doubt)
 {
-	const char *code = tk_text_at(tk_source_query(tk_control, FIND_OWNERS_CODE, TK_ARGS(doubt->source_oid)), 0, 0);
+	bool		is_ordinary = doubt->relay->role != NULL;
+	const char *code;
 
-	if (code != NULL)
+	if (is_ordinary && doubt->relay->trusts_owners)
+		return;
+	if ((code = tk_find_owners_code(tk_control, doubt->source_oid)) != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("reading the generated columns of table %s could run code of its owner in %s", name, code),
+				 errmsg("reading the generated columns of table %s could run code of its owner in %s", doubt->name,
+						code),
 				 errhint("CALL kafka.alter_relay(%s, options => '{\"generated_columns\": false}') leaves such columns "
-						 "out.", quote_literal_cstr(doubt->relay->name))));
-	(void) tk_source_query(reader, "SET LOCAL constraint_exclusion = off", TK_NO_ARGS);
-	return psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT", tk_quote_names(doubt->table.columns), name);
+						 "out.%s", quote_literal_cstr(doubt->relay->name),
+						 is_ordinary ? " The option \"trust_table_owners\": true allows the read." : "")));
 }
 
 /*
- * If the snapshot has another description than the copy, an event trigger has missed a command.  The plain form of COPY
+ * If the snapshot has other digests than the copy, the relay has yet to learn of a migration.  The plain form of COPY
  * plans no query and refuses a view, so it runs no code of the table's owner.
  */
 static void
 begin_reading(Attempt *attempt)
 {
 	const TkDoubt *doubt = attempt->doubt;
-	TkTextRows	found = tk_ask_source(reader, doubt->relay, psprintf(DESCRIBE_IN_SNAPSHOT, doubt->source_oid),
-									  TK_NO_ARGS);
-	const char *name = tk_text_at(found, 0, 0);
+	const char *name = doubt->name;
+	const char *digests;
+	TkTextRows	found;
 
-	if (found.nrows == 0 || strcmp(tk_text_at(found, 0, 3), doubt->shape) != 0)
+	(void) tk_source_query(reader, BEGIN_ATTEMPT, TK_NO_ARGS);
+	digests = tk_read_digests(reader, doubt->relay, doubt->source_oid);
+	found = tk_relay_query(DESCRIBE_FITTING, TK_ARGS(doubt->copy_oid, digests));
+	if (found.nrows == 0 || strcmp(tk_text_at(found, 0, 0), doubt->shape) != 0)
 	{
 		TK_SET_RELAY_STATE(survey, true);
 		tk_raise_changed();
 	}
-	attempt->digest = tk_text_at(found, 0, 1);
-	attempt->file = tk_text_at(found, 0, 2);
+	attempt->digests = digests;
+	attempt->file = tk_text_at(found, 0, 1);
+	attempt->is_query = tk_bool_at(found, 0, 2);
 	if (tk_source_query(reader, psprintf("LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; "
 										 "SELECT WHERE to_regclass(%s)::oid = %s", name, quote_literal_cstr(name),
 										 doubt->source_oid), TK_NO_ARGS).nrows == 0)
 		tk_raise_changed();
-	if (tk_bool_at(found, 0, 4))
-		tk_begin_source_copy(reader, compose_copy_of_query(doubt, name));
+	if (attempt->is_query)
+	{
+		refuse_owners_code(doubt);
+		tk_begin_source_copy(reader, psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT",
+											  tk_quote_names(doubt->table.columns), name));
+	}
 	else
 		tk_begin_source_copy(reader, psprintf("COPY %s %s TO STDOUT", name, doubt->table.columns == NIL ? "" :
 											  psprintf("(%s)", tk_quote_names(doubt->table.columns))));
@@ -147,10 +149,9 @@ begin_reading(Attempt *attempt)
 static bool
 has_changed_at_source(const Attempt *attempt)
 {
-	const char *digest = tk_text_at(tk_ask_source(tk_control, attempt->doubt->relay, "SELECT " DIGEST_OF("$1"),
-												  TK_ARGS(attempt->doubt->source_oid)), 0, 0);
+	const char *digests = tk_read_digests(tk_control, attempt->doubt->relay, attempt->doubt->source_oid);
 
-	return attempt->digest != NULL && (digest == NULL || strcmp(digest, attempt->digest) != 0);
+	return attempt->digests != NULL && (digests == NULL || strcmp(digests, attempt->digests) != 0);
 }
 
 static void
@@ -158,6 +159,8 @@ unlock_at_source(const Attempt *attempt)
 {
 	if (has_changed_at_source(attempt))
 		tk_raise_changed();
+	if (attempt->is_query)
+		refuse_owners_code(attempt->doubt);
 	(void) tk_source_query(reader, "ROLLBACK TO locked; RELEASE locked", TK_NO_ARGS);
 }
 

@@ -29,6 +29,7 @@ BEGIN ATOMIC
 		('relay_list_joining_outboxes', 'kafka.pipeline', false),
 		('relay_list_uncertain', 'text[], integer[], jsonb, jsonb, text[], text[]', false),
 		('relay_rank_mask', 'jsonb', false),
+		('relay_request_bounds', 'jsonb, text[]', false),
 		('relay_stores_new_table', 'jsonb', false);
 END;
 COMMENT ON FUNCTION kafka.former_routines() IS 'internal: the functions and procedures that earlier releases had';

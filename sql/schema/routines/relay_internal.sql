@@ -49,6 +49,10 @@ CREATE FUNCTION kafka.relay_propose_storing(copy regclass) RETURNS text
 AS 'MODULE_PATHNAME', 'tk_relay_propose_storing' LANGUAGE C STABLE STRICT;
 COMMENT ON FUNCTION kafka.relay_propose_storing(regclass) IS 'internal: the hint that has a table stored';
 
+CREATE FUNCTION kafka.relay_get_code_query() RETURNS text
+AS 'MODULE_PATHNAME', 'tk_relay_get_code_query' LANGUAGE C STABLE;
+COMMENT ON FUNCTION kafka.relay_get_code_query() IS 'internal: the query that finds code of a table''s owner';
+
 CREATE FUNCTION kafka.relay_warn(pipeline_id integer, copy regclass, kind text, why text, members regclass[])
 RETURNS void AS 'MODULE_PATHNAME', 'tk_relay_warn' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_warn(integer, regclass, text, text, regclass[]) IS 'internal: warns of a copy';

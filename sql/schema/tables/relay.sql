@@ -85,6 +85,7 @@ CREATE TABLE kafka.relay_table (
 	source_bytes bigint,
 
 	waits_for text,					-- what has held up the last attempt; counts only while "retry_at" is set
+	is_withheld boolean NOT NULL DEFAULT false,	-- for "store": "auto": only its login's rights deny the relay ranges
 
 	-- The four modes of a copy (src/relay/supply/modes.h).  Any of them goes with either value of "is_stored".
 	CONSTRAINT relay_table_mode CHECK (CASE WHEN keeps_rows THEN is_supplied = is_switching ELSE is_supplied END)

@@ -215,8 +215,7 @@ BEGIN
 		SELECT string_agg(oid::regprocedure::text, ', ') FROM pg_proc
 		WHERE pronamespace = 'kafka_relay_NAME'::regnamespace AND NOT prosecdef
 			AND (prosqlbody IS NOT NULL OR prosrc <> '')), concat_ws(', ', administrator, reader));
-	EXECUTE format('GRANT EXECUTE ON FUNCTION kafka_relay_NAME.version, kafka_relay_NAME.reader, %s TO PUBLIC',
-		(SELECT string_agg(f::regprocedure::text, ', ') FROM kafka_relay_NAME.list_owners_functions() f));
+	GRANT EXECUTE ON FUNCTION kafka_relay_NAME.version, kafka_relay_NAME.reader TO PUBLIC;
 	IF reader IS NULL THEN
 		RETURN;
 	END IF;
@@ -229,8 +228,7 @@ BEGIN
 		'ALTER FUNCTION kafka_relay_NAME.matches OWNER TO %1$s', administrator);
 	FOR entry IN
 		SELECT oid FROM pg_proc WHERE pronamespace = 'kafka_relay_NAME'::regnamespace
-			AND proname IN ('adopt', 'beat', 'claim', 'keep_notes', 'lend_reader', 'release', 'repeat',
-				'unpublish_unmatched')
+			AND proname IN ('adopt', 'beat', 'claim', 'keep_notes', 'release', 'repeat', 'unpublish_unmatched')
 	LOOP
 		EXECUTE format('ALTER FUNCTION %1$s OWNER TO %2$s; ALTER FUNCTION %1$s SECURITY DEFINER; '
 			'REVOKE ALL ON FUNCTION %1$s FROM PUBLIC', entry, administrator);

@@ -14,6 +14,7 @@
 #include "registry/read_rate.h"
 #include "relay/entry.h"
 #include "relay/ranges/applied.h"
+#include "relay/ranges/plans.h"
 #include "relay/ranges/reader.h"
 #include "relay/source.h"
 #include "relay/watch.h"
@@ -21,22 +22,11 @@
 /* The supervisor has other duties, so it gives up a turn that the stream has not passed after this time. */
 #define STREAM_PATIENCE_MS 90000
 
-/* Marks the key of a table's cursors, so that no plan has that key and the reads begin anew.  See plan_read(). */
+/* Marks the key of a table's cursors, so that its reads begin anew.  See kafka.relay_judge_index(). */
 #define MARK_CURSORS(table) \
 	"UPDATE kafka." table " SET source_key = jsonb_set(source_key, '{0, unsound}', " \
 	"coalesce($2::jsonb -> 'index_files', source_key #> '{0, unsound}', 'true')) " \
 	"WHERE \"table\" = $1::oid AND coalesce($2::jsonb ? 'index_files', true)"
-
-#define ASK_FOR_PLANS(more) \
-	"SELECT p, p ->> 'horizon', p ->> 'writer', p ->> 'server', p ->> 'unsound', p ->> 'hint'" more " " \
-	"FROM unnest($1::oid[], $3::xid8[]) WITH ORDINALITY r (id, published, place), " \
-	"kafka_relay_NAME.plan_read(id, $2, published, coalesce($4, pg_current_xact_id())) p ORDER BY place"
-
-/* The columns of ASK_FOR_PLANS */
-enum
-{
-	PLAN, HORIZON, WRITER, SERVER, UNSOUND, REMEDY, IS_EMPTY
-};
 
 static MemoryContext round_context;
 static MemoryContext reader_context;
@@ -44,7 +34,7 @@ static TkSource *reader;		/* NULL: none */
 
 /*
  * The apply worker records which transactions it has applied, but that record has gaps, as after a restart (applied.c).
- * "forgotten" is a transaction id at the source from after the last gap: see plan_read().
+ * "forgotten" is a transaction id at the source from after the last gap: see ../queries/read_facts.sql.
  */
 static char forgotten[24];
 static int64 known_gaps = -1;
@@ -140,10 +130,11 @@ tk_prove_server(TkSource *source, const TkRelay *relay)
 }
 
 static TkTextRows
-ask_for_plans(TkRead *reads, int n, const char *preferred, const char *const *published, bool asks_if_empty)
+ask_for_plans(TkRead *reads, int n, const char *preferred, const char *const *published)
 {
 	StringInfo	tables = makeStringInfo();
 	StringInfo	horizons = makeStringInfo();
+	TkPlanRequest request = {.preferred = preferred};
 
 	(void) tk_collect_applied();
 	for (int i = 0; i < n; i++)
@@ -154,43 +145,44 @@ ask_for_plans(TkRead *reads, int n, const char *preferred, const char *const *pu
 	}
 	appendStringInfoChar(tables, '}');
 	appendStringInfoChar(horizons, '}');
-	return tk_ask_source(reads->source, reads->doubt->relay,
-						 asks_if_empty ? ASK_FOR_PLANS(", kafka_relay_NAME.is_empty(id)") : ASK_FOR_PLANS(""),
-						 TK_ARGS(tables->data, preferred, horizons->data,
-								 reads->gaps == known_gaps ? forgotten : NULL));
+	request.tables = tables->data;
+	request.published = horizons->data;
+	request.forgotten = reads->gaps == known_gaps ? forgotten : NULL;
+	return tk_make_plans(reads->source, &request);
 }
 
 TkTextRows
 tk_ask_for_plans(TkRead *reads, int n, const char *const *published)
 {
-	return ask_for_plans(reads, n, NULL, published, true);
+	return ask_for_plans(reads, n, NULL, published);
 }
 
 const char *
 tk_take_plan(TkRead *read, TkTextRows plans, int row)
 {
-	require_server(read->doubt->relay, tk_text_at(plans, row, SERVER));
-	if (tk_text_at(plans, row, UNSOUND) != NULL)
+	require_server(read->doubt->relay, tk_text_at(plans, row, TK_PLAN_SERVER));
+	if (tk_text_at(plans, row, TK_PLAN_UNSOUND) != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_INDEX_CORRUPTED),
-				 errmsg_internal("%s", tk_text_at(plans, row, UNSOUND)), errhint("%s", tk_text_at(plans, row, REMEDY))));
+				 errmsg_internal("%s", tk_text_at(plans, row, TK_PLAN_UNSOUND)),
+				 errhint("%s", tk_text_at(plans, row, TK_PLAN_HINT))));
 	if (read->gaps != known_gaps)
-		strlcpy(forgotten, tk_text_at(plans, row, HORIZON), sizeof(forgotten));
+		strlcpy(forgotten, tk_text_at(plans, row, TK_PLAN_HORIZON), sizeof(forgotten));
 	known_gaps = read->gaps;
-	read->plan = tk_text_at(plans, row, PLAN);
-	return tk_text_at(plans, row, WRITER);
+	read->plan = tk_text_at(plans, row, TK_PLAN);
+	return tk_text_at(plans, row, TK_PLAN_WRITER);
 }
 
 bool
 tk_is_planned_as_empty(TkTextRows plans, int row)
 {
-	return tk_bool_at(plans, row, IS_EMPTY);
+	return tk_bool_at(plans, row, TK_PLAN_IS_EMPTY);
 }
 
 const char *
 tk_plan_read(TkRead *read, const char *preferred, const char *published)
 {
-	return tk_take_plan(read, ask_for_plans(read, 1, preferred, &published, false), 0);
+	return tk_take_plan(read, ask_for_plans(read, 1, preferred, &published), 0);
 }
 
 /*

@@ -3,9 +3,9 @@
  *	  The supervisor's connection for reads, and the steps that each of its reads needs.
  *
  * A table is read in "ranges": short reads in the order of a unique index, each of which goes on at the "cursor" where
- * the last one ended.  Before a read the source returns a "plan", which names that index, or says why the table has no
- * ranges (plan_read() in ../at_source/ranges.sql).  A "turn" is some reads, and a wait until the stream has "passed"
- * them, that is, until the apply worker has applied all that they have seen.  See "Ranges" in ../README.
+ * the last one ended.  Before a read the relay makes a "plan", which names that index, or says why the table has no
+ * ranges (plans.h).  A "turn" is some reads, and a wait until the stream has "passed" them, that is,
+ * until the apply worker has applied all that they have seen.  See "Ranges" in ../README.
  */
 #ifndef TK_RELAY_RANGES_READER_H
 #define TK_RELAY_RANGES_READER_H
@@ -40,7 +40,7 @@ extern TkSupplyKey tk_map_planned_key(const TkRead *read);
 
 /*
  * Sets read->plan.  Returns the transaction for which the read must wait, or NULL.  The arguments are those of
- * plan_read() in ../at_source/ranges.sql, and may be NULL.  Raises index_corrupted if the table's index is unsound, and
+ * TkPlanRequest, and may be NULL.  Raises index_corrupted if the table's index is unsound, and
  * TK_OTHER_SERVER like the next function.
  */
 extern const char *tk_plan_read(TkRead *read, const char *preferred, const char *published);

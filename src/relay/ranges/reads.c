@@ -17,8 +17,8 @@
 #include "relay/descriptions.h"
 #include "relay/ranges/applied.h"
 #include "relay/ranges/fetch.h"
+#include "relay/ranges/plans.h"
 #include "relay/ranges/reads.h"
-#include "relay/source.h"
 #include "relay/watch.h"
 #include "tables/leaves.h"
 
@@ -26,35 +26,28 @@
 #define LEAST_PATIENCE_MS 200
 #define MOST_PATIENCE_MS 12800
 
-#define REQUEST "'kafka_relay.request'"
-#define SET_REQUEST(request, keys) \
-	"set_config(" REQUEST ", (" request " || jsonb_strip_nulls(jsonb_build_object('keys', " keys "::text)))::text, " \
-	"true) IS NULL"
-
 /*
  * The lock comes before the snapshot, which hence has the table's present columns and file.  If the connection goes
- * silent, the source releases both by itself.  A single row may take any time.
- *
- * pg_stat_statements keeps the literals of a COPY, so each read would get an entry there, with its keys.  A read
- * therefore takes its request from a setting.
+ * silent, the source releases both by itself.
  */
 #define BEGIN_READ \
 	"BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ; %s SET LOCAL lock_timeout = 100; " \
 	"SET LOCAL idle_in_transaction_session_timeout = '10s'; SET LOCAL enable_seqscan = off; " \
 	"SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL work_mem = '32MB'; " \
-	"SET LOCAL enable_tidscan = on; SET LOCAL enable_indexscan = on; LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; " \
-	"SELECT b.snapshot, b.digests, b.call, b.rest, q -> 'until' @> 'null', q ?| '{blocks, ages}', " \
-	"array_to_string(ARRAY(SELECT atttypid FROM pg_attribute JOIN %s.list_read_columns(relid) ON number = attnum " \
-	"WHERE attrelid = relid ORDER BY attnum), ' '), " \
-	"set_config('statement_timeout', CASE q ->> 'limit' WHEN '1' THEN '0' ELSE '750' END, true), " \
-	SET_REQUEST("q", "%s") " " \
-	"FROM (VALUES (%s::jsonb, %s::oid)) v (q, relid), %s.begin_read(relid, %s::jsonb ->> 'reader', q) b"
+	"SET LOCAL enable_tidscan = on; SET LOCAL enable_indexscan = on; SET LOCAL constraint_exclusion = off; " \
+	"LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; %s %s SELECT pg_current_snapshot()"
 
-/* The columns of BEGIN_READ */
-enum
+/* The rollback undoes what code of the table's owner has set, before the next statement of this transaction. */
+#define FIND_BOUNDS "SAVEPOINT bounds; %s %s; ROLLBACK TO bounds"
+
+/* A read whose transaction is open at the source */
+typedef struct OpenRead
 {
-	SNAPSHOT, DIGESTS, CALL, REST_OF_CALL, LACKS_BOUNDS, HAS_PLACE, TYPES
-};
+	const char *time_limit;		/* a statement that must come before the query */
+	const char *query;
+	const char *end;			/* the statements that must follow it */
+	bool		has_place;		/* each row is followed by its place or its age */
+} OpenRead;
 
 /* Until the stream has passed a fetch, the copy may be ahead of any transaction. */
 #define AHEAD_OF_ALL "FFFFFFFF/FFFFFFFF"
@@ -69,19 +62,17 @@ tk_watch_reads(void)
 	tk_keep_watch();
 }
 
-/*
- * Completes "until" in the request, for the next ranges.  The code of the table's owner may have changed settings by
- * then, and the next statement of this transaction relies on two of them.
- */
+/* Completes "until" in the request, for this range and the next ones. */
 static void
-find_bounds(TkRead *read, const char *call)
+find_bounds(TkRead *read, const char *time_limit)
 {
-	const char *sql = psprintf("SELECT $1::jsonb || to_jsonb(r), " SET_REQUEST("$1::jsonb || to_jsonb(r)", "$2") ", "
-							   "set_config('search_path', 'pg_catalog, pg_temp', true) "
-							   "FROM %s$1::jsonb || '{\"bounds\": true}', NULL::%s[]) r (until text[])",
-							   call, read->doubt->name);
+	const char *query = tk_text_at(tk_relay_query("SELECT kafka.relay_compose_bounds($1::jsonb)", TK_ARGS(read->plan)),
+								   0, 0);
+	TkTextRows	found = tk_source_query(read->source, psprintf(FIND_BOUNDS, time_limit, query), TK_NO_ARGS);
 
-	read->request = tk_text_at(tk_source_query(read->source, sql, TK_ARGS(read->request, read->asked)), 0, 0);
+	read->request = tk_text_at(tk_relay_query("SELECT $1::jsonb || jsonb_build_object('until', $2::text[])",
+											  TK_ARGS(read->request, tk_text_at(found, 0, 0))), 0, 0);
+	(void) tk_source_query(read->source, tk_compose_arguments(read->request, NULL), TK_NO_ARGS);
 }
 
 /* A meeting's snapshot is older than the read's lock, and a query goes by the table's present columns and file. */
@@ -96,37 +87,33 @@ has_changed_since_meeting(const TkRead *read)
 	return digests == NULL || strcmp(digests, read->digests) != 0;
 }
 
-/* Returns the answer of begin_read(), in a transaction that sees the first "applied" transactions of the relay. */
-static TkTextRows
-begin_read(TkRead *read, int applied)
+/*
+ * Begins a transaction that has locked the table, and sees the first "applied" transactions of the relay.  A meeting's
+ * snapshot may lack the table's newer indexes, so these get a check of their own.
+ */
+static void
+begin_transaction(TkRead *read, const TkPlanChecks *checks, int applied)
 {
 	static int	patience_ms = LEAST_PATIENCE_MS;
 	int64		deadline = tk_deadline_in(patience_ms);
-	const char *request = read->asked == NULL ? read->request : psprintf("{\"keys\": \"\", %s", read->request + 1);
 	const char *import = read->meeting == NULL ? "" :
 	psprintf("SET TRANSACTION SNAPSHOT %s;", quote_literal_cstr(read->meeting));
-	const char *sql = psprintf(BEGIN_READ, import, read->doubt->name, read->doubt->relay->prefix,
-							   read->asked != NULL ? quote_literal_cstr(read->asked) : "NULL",
-							   quote_literal_cstr(request), read->doubt->source_oid, read->doubt->relay->prefix,
-							   quote_literal_cstr(read->plan));
+	const char *sql = psprintf(BEGIN_READ, import, checks->name, checks->after_lock,
+							   tk_compose_arguments(read->request, read->asked));
 
+	if (read->meeting != NULL)
+		(void) tk_source_query(read->source, checks->after_lock, TK_NO_ARGS);
 	for (;;)
 	{
 		int64		begun_us = tk_now_us();
 		TkTextRows	begun = tk_source_query(read->source, sql, TK_NO_ARGS);
 
 		read->took_ms = (begun_us - tk_now_us()) / 1000;
-		read->seen = DirectFunctionCall1(pg_snapshot_in, CStringGetDatum(tk_text_at(begun, 0, SNAPSHOT)));
-		read->digests = tk_text_at(begun, 0, DIGESTS);
-		if (read->gaps != tk_count_applied_gaps() || has_changed_since_meeting(read))
+		read->seen = DirectFunctionCall1(pg_snapshot_in, CStringGetDatum(tk_text_at(begun, 0, 0)));
+		if (read->gaps != tk_count_applied_gaps())
 			tk_raise_changed();
 		if (tk_sees_applied(read->seen, applied))
-		{
-			patience_ms = LEAST_PATIENCE_MS;
-			if (tk_bool_at(begun, 0, LACKS_BOUNDS))
-				find_bounds(read, tk_text_at(begun, 0, CALL));
-			return begun;
-		}
+			break;
 		(void) tk_source_query(read->source, "ROLLBACK", TK_NO_ARGS);
 		if (tk_ms_until(deadline) == 0)
 		{
@@ -135,26 +122,51 @@ begin_read(TkRead *read, int applied)
 		}
 		tk_nap(TK_TICK_MS / 20);
 	}
+	patience_ms = LEAST_PATIENCE_MS;
 }
 
-static char *
-make_query(TkTextRows begun)
+/* Returns the query for the read's request, and sets read->types.  Raises an error unless the table fits its copy. */
+static const char *
+compose_query(TkRead *read)
 {
-	return psprintf("SELECT r.* FROM %scurrent_setting(" REQUEST ")::jsonb%s", tk_text_at(begun, 0, CALL),
-					tk_text_at(begun, 0, REST_OF_CALL));
+	TkTextRows	composed = tk_relay_query("SELECT * FROM kafka.relay_compose_read($1::oid, $2::jsonb, "
+										  "$3::jsonb || $4::jsonb, $5::jsonb)",
+										  TK_ARGS(read->doubt->copy_oid, read->plan, read->request,
+												  read->asked != NULL ? "{\"keys\": true}" : "{}", read->digests));
+
+	read->types = NIL;
+	for (char *next = tk_text_at(composed, 0, 1); *next != '\0';)
+		read->types = lappend_oid(read->types, (Oid) strtoul(next, &next, 10));
+	return tk_text_at(composed, 0, 0);
+}
+
+/* Makes all steps of a read that come before its query.  A single row may take any time. */
+static OpenRead
+open_read(TkRead *read, int applied)
+{
+	TkPlanChecks checks = tk_compose_plan_checks(read->plan, read->request);
+	TkTextRows	asks = tk_relay_query("SELECT q ->> 'limit' = '1', q ?| '{blocks, ages}', q -> 'until' @> 'null' "
+									  "FROM CAST($1 AS jsonb) q", TK_ARGS(read->request));
+	OpenRead	open = {.end = psprintf("ROLLBACK; %s", checks.after_rollback),.has_place = tk_bool_at(asks, 0, 1)};
+
+	open.time_limit = tk_bool_at(asks, 0, 0) ? "" : "SET LOCAL statement_timeout = 750;";
+	begin_transaction(read, &checks, applied);
+	read->digests = tk_read_digests(read->source, read->doubt->relay, read->doubt->source_oid);
+	if (read->digests == NULL || has_changed_since_meeting(read))
+		tk_raise_changed();
+	if (tk_bool_at(asks, 0, 2))
+		find_bounds(read, open.time_limit);
+	open.query = compose_query(read);
+	return open;
 }
 
 /* Begins to receive rows that won't be stored. */
 static void
-begin_binary_copy(TkRead *read, TkTextRows begun)
+begin_binary_copy(TkRead *read, const OpenRead *open)
 {
-	const char *copy;
+	const char *copy = tk_compose_binary_copy(open->query, read->types, open->has_place);
 
-	read->types = NIL;
-	for (char *next = (char *) tk_text_at(begun, 0, TYPES); *next != '\0';)
-		read->types = lappend_oid(read->types, (Oid) strtoul(next, &next, 10));
-	copy = tk_compose_binary_copy(make_query(begun), read->types, tk_bool_at(begun, 0, HAS_PLACE));
-	tk_begin_source_copy(read->source, psprintf("%s; ROLLBACK", copy));
+	tk_begin_source_copy(read->source, psprintf("%s %s; %s", open->time_limit, copy, open->end));
 }
 
 List *
@@ -186,7 +198,8 @@ tk_fetch_rows(TkRead *read)
 {
 	Oid			copy = read->doubt->table.copy;
 	bool		may_skip = tk_bool_at(tk_relay_query("SELECT $1::jsonb ? 'may_skip'", TK_ARGS(read->request)), 0, 0);
-	TkTextRows	begun;
+	OpenRead	open;
+	TkTextRows	noted;
 	TkFetched	fetched;
 	List	   *columns;
 	int64		begun_us;
@@ -194,17 +207,17 @@ tk_fetch_rows(TkRead *read)
 	tk_lock_out_ranges(copy, ExclusiveLock);
 	if (!ConditionalLockRelationOid(copy, RowExclusiveLock))
 		tk_raise_changed();
-	begun = begin_read(read, tk_collect_applied());
+	open = open_read(read, tk_collect_applied());
 	columns = tk_list_fitting_columns(read);
 	begun_us = tk_now_us();
 	fetching = read;
-	tk_begin_source_copy(read->source, psprintf("COPY (%s) TO STDOUT; ROLLBACK", make_query(begun)));
+	tk_begin_source_copy(read->source, psprintf("%s COPY (%s) TO STDOUT; %s", open.time_limit, open.query, open.end));
 	PushActiveSnapshot(GetTransactionSnapshot());
 	fetched = tk_store_fetched_rows(copy, columns, read->asked != NULL, may_skip, read_text);
 	PopActiveSnapshot();
 	tk_count_read_bytes(read->bytes, begun_us);
 	TK_FAILPOINT(RELAY_RANGE_FETCHED);
-	begun = tk_relay_query("UPDATE kafka.relay_range SET ahead_until = $2::pg_lsn WHERE \"table\" = $1::oid RETURNING "
+	noted = tk_relay_query("UPDATE kafka.relay_range SET ahead_until = $2::pg_lsn WHERE \"table\" = $1::oid RETURNING "
 						   "jsonb_strip_nulls(jsonb_build_object('rows', $3::bigint, 'last', $4::text[], "
 						   "'difference', $5::integer)), "
 						   "$6::text[] || array_remove(ARRAY[kafka.relay_queue_keys(\"table\", 'f', $7::text[])], "
@@ -213,20 +226,20 @@ tk_fetch_rows(TkRead *read)
 								   psprintf(INT64_FORMAT, fetched.rows), fetched.last,
 								   fetched.has_displaced ? psprintf("%d", TK_COPY_KEYS) : NULL, read->notes,
 								   fetched.keys));
-	read->verdict = tk_text_at(begun, 0, 0);
-	read->notes = tk_text_at(begun, 0, 1);
+	read->verdict = tk_text_at(noted, 0, 0);
+	read->notes = tk_text_at(noted, 0, 1);
 	read->took_ms += (tk_now_us() - begun_us) / 1000;
 }
 
 void
 tk_read_rows(TkRead *read, Relation copy, int applied, TkTakeRow take, void *arg)
 {
-	TkTextRows	begun = begin_read(read, applied);
+	OpenRead	open = open_read(read, applied);
 	List	   *columns = tk_list_fitting_columns(read);
 	int64		begun_us = tk_now_us();
 
 	fetching = read;
-	begin_binary_copy(read, begun);
+	begin_binary_copy(read, &open);
 	PushActiveSnapshot(GetTransactionSnapshot());
 	read->place = tk_parse_binary_rows(copy, columns, read->types, read_text, take, arg);
 	PopActiveSnapshot();
@@ -237,14 +250,14 @@ tk_read_rows(TkRead *read, Relation copy, int applied, TkTakeRow take, void *arg
 StringInfo
 tk_receive_rows(TkRead *read)
 {
-	TkTextRows	begun = begin_read(read, PG_INT32_MAX);
+	OpenRead	open = open_read(read, PG_INT32_MAX);
 	int64		begun_us = tk_now_us();
 	StringInfo	text = makeStringInfo();
 	char		buffer[BLCKSZ];
 	int			len;
 
 	tk_forget_applied(read->seen);
-	begin_binary_copy(read, begun);
+	begin_binary_copy(read, &open);
 	while ((len = tk_read_source_copy(read->source, buffer, sizeof(buffer))) > 0)
 		appendBinaryStringInfo(text, buffer, len);
 	read->bytes = text->len;
@@ -273,16 +286,15 @@ tk_parse_received_rows(TkRead *read, Relation copy, StringInfo text, TkTakeRow t
 void
 tk_list_hashes(TkRead *read, int applied)
 {
-	TkTextRows	begun;
+	OpenRead	open;
 	TkTextRows	listed;
 	int64		begun_us;
 
 	read->file = tk_file_of_table(read->doubt->table.copy);
-	begun = begin_read(read, applied);
+	open = open_read(read, applied);
 	begun_us = tk_now_us();
-	listed = tk_source_query(read->source, make_query(begun), TK_NO_ARGS);
+	listed = tk_source_query(read->source, psprintf("%s %s; %s", open.time_limit, open.query, open.end), TK_NO_ARGS);
 	read->took_ms += (tk_now_us() - begun_us) / 1000;
-	(void) tk_source_query(read->source, "ROLLBACK", TK_NO_ARGS);
 	read->bytes = tk_int_at(listed, 0, 1);
 	read->keys = tk_text_at(listed, 0, 2);
 	read->hashes = tk_text_at(listed, 0, 3);

@@ -15,7 +15,7 @@ typedef struct TkRead
 {
 	TkDoubt    *doubt;
 	TkSource   *source;
-	const char *plan;			/* of ../at_source/ranges.sql */
+	const char *plan;			/* see plans.h */
 	const char *meeting;		/* the exported snapshot of a meeting; NULL: the read takes its own */
 
 	/* What kafka.relay_choose_step() has returned */

@@ -11,6 +11,7 @@
 --   is_automatic   "auto" decides the table's mode, because no pattern names the table
 --   source_bytes   its size at the source, or 0 if that doesn't matter.  Each description sets this to NULL.  The
 --                  table's doubts (doubts.sql) then wait until the source has told its size and "has_ranges"
+--   is_withheld    it lacks ranges only because of the rights of an ordinary login (the "remedy" in read_plans.sql)
 --   is_too_large   it has exceeded the limit.  This stays set when the table shrinks, so that its mode doesn't go back
 --                  and forth.  Another value of the option clears it
 
@@ -67,24 +68,42 @@ EXCEPTION WHEN lock_not_available THEN
 END $$;
 COMMENT ON FUNCTION kafka.relay_measure_copy(kafka.relay_table) IS 'internal: the bytes that a stored table takes';
 
+-- Returns the source's answer for the next two functions, from the "facts" about some tables (read_plans.sql).  A table
+-- is left out if there is no news of it, if it is gone, or if its size matters and another transaction has locked it.
+CREATE FUNCTION kafka.relay_measure_tables(facts jsonb, versions text[]) RETURNS jsonb
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+BEGIN
+	RETURN (
+		SELECT jsonb_agg(jsonb_build_object('id', t.source_oid, 'version', versions[place], 'bytes', bytes,
+			'has_ranges', plan ? 'key', 'is_withheld', plan ? 'remedy'))
+		FROM jsonb_array_elements(facts) WITH ORDINALITY f (of_table, place)
+			JOIN kafka.relay_table t ON t.source_oid = (of_table ->> 'oid')::oid,
+			kafka.relay_make_plan(of_table, NULL, false) plan,
+			CAST(CASE WHEN plan ? 'key' AND NOT t.description ? 'bound' THEN '0' ELSE plan ->> 'size' END AS bigint) bytes
+		WHERE of_table ? 'name' AND bytes IS NOT NULL
+			AND (t.source_bytes IS NULL OR (t.has_ranges, t.is_withheld) IS DISTINCT FROM (plan ? 'key', plan ? 'remedy')));
+END $$;
+COMMENT ON FUNCTION kafka.relay_measure_tables(jsonb, text[]) IS 'internal: the sizes of tables at the source';
+
 -- Stores the sizes and "has_ranges" from the source's answer, and returns the copies that have got them.  "version" is
 -- the xmin that the copy's row had when the source was asked.  A row that has changed since or is locked is skipped,
 -- because the table may have a newer description.
 CREATE FUNCTION kafka.relay_note_sizes(answer jsonb) RETURNS SETOF regclass
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	WITH fresh AS (
-		SELECT t."table", a.bytes, a.has_ranges
-		FROM jsonb_to_recordset(answer) a (id oid, version text, bytes bigint, has_ranges boolean)
+		SELECT t."table", a.bytes, a.has_ranges, a.is_withheld
+		FROM jsonb_to_recordset(answer) a (id oid, version text, bytes bigint, has_ranges boolean, is_withheld boolean)
 			JOIN kafka.relay_table t ON t.source_oid = a.id AND t.xmin::text = a.version
 		FOR UPDATE OF t SKIP LOCKED)
-	UPDATE kafka.relay_table t SET source_bytes = f.bytes, has_ranges = f.has_ranges FROM fresh f
-	WHERE t."table" = f."table" RETURNING t."table"
+	UPDATE kafka.relay_table t SET source_bytes = f.bytes, has_ranges = f.has_ranges, is_withheld = f.is_withheld
+	FROM fresh f WHERE t."table" = f."table" RETURNING t."table"
 $$;
 COMMENT ON FUNCTION kafka.relay_note_sizes(jsonb) IS 'internal: stores the sizes of tables at the source';
 
 -- Decides which tables "auto" stores, and returns whether any decision has changed.  Tables without ranges are stored,
 -- the smallest first, as long as they take less than 100 MB together.  A table whose old rows a pipeline needs stays
--- stored whatever its size is, and doesn't count toward that limit.
+-- stored whatever its size is, and doesn't count toward that limit.  So does a table whose ranges are withheld
+-- from the login, because it would otherwise lose its snapshots and repairs by a mere CREATE INDEX.
 --
 -- A partitioned table is decided as a whole.  If only some of its partitions lack ranges, as in the middle of a
 -- migration, it keeps its mode, unless the existing rows of such a partition have yet to be sent.
@@ -110,15 +129,18 @@ BEGIN
 		), family AS (
 			SELECT root, array_agg(t) AS members, array_agg("table") AS copies, bool_or(is_stored) AS has_stored,
 				bool_and(is_stored) AS are_stored, bool_or(is_too_large) AS was_large,
+				bool_or(is_withheld) AS is_withheld,
 				bool_or(kafka.relay_is_unmeasured(t)) AS is_unmeasured,
 				bool_and(source_bytes IS NULL OR "table" = ANY (measured)) AS is_fresh,
-				bool_and(lacks) OR (bool_or(lacks) AND bool_or(is_stored OR (lacks AND NOT filled))) AS lacks_ranges
+				bool_and(lacks) OR (bool_or(lacks) AND bool_or(is_stored OR is_withheld OR (lacks AND NOT filled)))
+					AS lacks_ranges
 			FROM member GROUP BY root HAVING bool_or(is_stored OR lacks))
 		SELECT root, copies, has_stored, are_stored, was_large, is_fresh,
 			CASE WHEN is_unmeasured THEN has_stored ELSE coalesce(lacks_ranges, has_stored) END AS lacks_ranges,
-			EXISTS (SELECT FROM unnest(members) m WHERE m.is_stored AND kafka.relay_needs_old_rows(m)) AS is_needed,
+			is_withheld OR EXISTS (SELECT FROM unnest(members) m WHERE m.is_stored AND kafka.relay_needs_old_rows(m))
+				AS is_needed,
 			(SELECT coalesce(sum(kafka.relay_measure_copy(m)), 0) FROM unnest(members) m) AS bytes
-		FROM family WHERE has_stored OR NOT was_large ORDER BY bytes, root
+		FROM family WHERE has_stored OR is_withheld OR NOT was_large ORDER BY bytes, root
 	LOOP
 		IF tree.lacks_ranges AND NOT (tree.has_stored OR tree.is_fresh) THEN
 			UPDATE kafka.relay_table SET source_bytes = NULL WHERE "table" = ANY (tree.copies);

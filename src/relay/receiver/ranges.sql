@@ -92,12 +92,12 @@ COMMENT ON FUNCTION kafka.relay_queue_keys(regclass, "char", text[]) IS
 'internal: notes keys for a later step, and returns the name of that note';
 
 -- Returns the part of a request that ends its ranges.  The read asks the source for the bounds that are null.
-CREATE FUNCTION kafka.relay_request_bounds(plan jsonb, known text[]) RETURNS jsonb
+CREATE FUNCTION kafka.relay_request_bounds(known text[]) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	RETURN CASE WHEN plan ? 'has_bounds' THEN jsonb_build_object('until', coalesce(known, '{NULL}')) ELSE '{}' END;
+	RETURN jsonb_build_object('until', coalesce(known, '{NULL}'));
 END $$;
-COMMENT ON FUNCTION kafka.relay_request_bounds(jsonb, text[]) IS 'internal: where the ranges of a table end';
+COMMENT ON FUNCTION kafka.relay_request_bounds(text[]) IS 'internal: where the ranges of a table end';
 
 -- Returns the bounds of a range that hold for the next one too.  A column's bound lapses when the cursor has got
 -- another value in an earlier column.
@@ -112,7 +112,7 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_keep_bounds(jsonb) IS 'internal: where the next range of a table ends at the latest';
 
 -- Returns the next step: begin, choose, wait, settle, or one of the six reads.  The request for a read is as in
--- ../at_source/ranges.sql.  Its keys come apart from it, with the names of their notes.  Suspects go first, because a
+-- read_queries.sql.  Its keys come apart from it, with the names of their notes.  Suspects go first, because a
 -- fill would overwrite their rows.  Other keys wait until a step is worth it.  The keys of rows that have moved are
 -- compared rather than fetched, because the rows that move during a fetch would need another one, without end.  A range
 -- follows after eight steps for keys, however many notes the tap writes.
@@ -161,7 +161,7 @@ BEGIN
 		request := request || jsonb_build_object('blocks', r.sizes -> 'checked_to');
 		RETURN;
 	ELSIF step ~ 'range' THEN
-		request := request || kafka.relay_request_bounds(plan, r.read_until);
+		request := request || kafka.relay_request_bounds(r.read_until);
 		RETURN;
 	END IF;
 

@@ -8,7 +8,7 @@
 --                "copy" and "by_keys", which name a row of kafka.relay_supply
 --   wanted key   the key of a row that a pipeline needs, for a TOASTed value or a repair (kafka.relay_wanted)
 --   ranges       short reads in the order of a unique index on NOT NULL columns.  A table without one "has no ranges"
---   plan         the source's answer on how a table can be read, with its key, file and size (../at_source/ranges.sql)
+--   plan         says how a table can be read, with its key, file and size (read_plans.sql)
 --   cursor       "read_to", the key or ctid of the last row that a snapshot has got, and "read_until", where it ends
 
 -- Lists up to 100 demands of a pipeline, either for wanted keys or for snapshots.  Those that can be read at once
@@ -16,7 +16,7 @@
 -- of one table delays no other.  Snapshots of outboxes come first ("is_urgent"), because newer events wait for them.
 --
 -- A snapshot is left out if its copy has got a new relfilenode, because it will begin again, or if another snapshot has
--- been requested, because it may.
+-- been requested, because it may.  A demand isn't due while "auto" is about to store its table (automatic.sql).
 CREATE FUNCTION kafka.relay_list_demands(pipeline integer, of_keys boolean, OUT copy oid, OUT snapshot bigint,
 	OUT demand jsonb, OUT source_key jsonb, OUT is_due boolean)
 RETURNS SETOF record LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
@@ -31,6 +31,7 @@ BEGIN
 		jsonb_build_object('pipeline', pipeline, 'copy', d.relid, 'by_keys', of_keys, 'is_urgent', o.id IS NOT NULL),
 		c.source_key,
 		(t.doubt IS NULL OR t.keeps_rows) AND coalesce(t.retry_at <= clock_timestamp(), true)
+			AND NOT (t.is_automatic AND t.is_withheld)
 	FROM (
 		SELECT w."table"::oid, 0, min(w.noted_at) FROM kafka.relay_wanted w WHERE of_keys AND w.pipeline_id = pipeline
 		GROUP BY 1
@@ -125,7 +126,18 @@ DECLARE
 	is_small boolean;
 	wanted record;
 	most integer;
+	lacks_blocks boolean := (plan -> 'has_blocks' = 'false') IS TRUE;
 BEGIN
+	IF plan ? 'is_locked' AND NOT plan ? 'key' THEN
+		RAISE 'the table is locked at the source' USING ERRCODE = 'lock_not_available';
+	END IF;
+
+	-- "auto" stores a table whose ranges are withheld from the login, and the copy then serves the demand.
+	UPDATE kafka.relay_table SET has_ranges = false, is_withheld = true
+	WHERE plan ? 'remedy' AND "table" = (demand ->> 'copy')::oid AND is_automatic;
+	IF FOUND THEN
+		RETURN;
+	END IF;
 	key := kafka.relay_map_key((demand ->> 'copy')::oid, plan -> 'key');
 	INSERT INTO kafka.relay_supply AS s (pipeline_id, "table", by_keys, source_key, rows_total, bytes_total)
 	VALUES ((demand ->> 'pipeline')::integer, (demand ->> 'copy')::oid, (demand ->> 'by_keys')::boolean, plan -> 'key',
@@ -155,15 +167,15 @@ BEGIN
 		WHERE (w.pipeline_id, w."table") = (c.pipeline_id, c."table")
 			AND w.key IS DISTINCT FROM relay_choose_supply.key;
 	ELSE
-		UPDATE kafka.relay_supply s SET is_read = plan ? 'is_empty', is_refused = NOT plan ? 'is_empty'
+		UPDATE kafka.relay_supply s SET is_read = lacks_blocks, is_refused = NOT lacks_blocks
 		WHERE (s.pipeline_id, s."table", s.by_keys) = (c.pipeline_id, c."table", false) AND key IS NULL;
 	END IF;
 	IF FOUND AND key IS NOT NULL THEN
 		refusal := 'the key of the table has changed before the relay could read their rows';
-	ELSIF FOUND AND NOT plan ? 'is_empty' THEN
+	ELSIF FOUND AND NOT lacks_blocks THEN
 		refusal := format('the relay does not store %s, and cannot read it by ranges of a unique index', c."table")
 			|| coalesce(' without ' || (plan ->> 'grant') || ' at the source', ': ' || (plan ->> 'obstacle'), '');
-		hint := kafka.relay_propose_storing(c."table");
+		hint := concat_ws(' ', kafka.relay_propose_storing(c."table"), plan ->> 'remedy');
 	END IF;
 
 	-- A read has at most 25,000 rows, well below the 65,535 that a change id can number.  A small table takes one read,
@@ -182,8 +194,9 @@ BEGIN
 		request := request || jsonb_build_object('file', file, 'blocks', coalesce(c.read_to[1], ''));
 	ELSE
 		request := request || jsonb_strip_nulls(jsonb_build_object('after', c.read_to))
-			|| CASE WHEN demand ? 'is_outbox' AND plan ? 'has_ages' THEN '{"ages": true}' ELSE '{}' END::jsonb
-			|| CASE WHEN is_small THEN '{}' ELSE kafka.relay_request_bounds(plan, c.read_until) END;
+			|| CASE WHEN demand ? 'is_outbox' AND plan -> 'is_heap' = 'true' THEN '{"ages": true}'
+				ELSE '{}' END::jsonb
+			|| CASE WHEN is_small THEN '{}' ELSE kafka.relay_request_bounds(c.read_until) END;
 	END IF;
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_supply(jsonb, jsonb, bigint) IS 'internal: the next read for a pipeline';

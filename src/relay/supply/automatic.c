@@ -7,7 +7,8 @@
  * catalog and the sizes of files.  A stored table's growth shows in its copy, so its size is not asked for again.
  *
  * ALTER ROLE ... BYPASSRLS or a GRANT can give a table ranges, and the relay is told of neither.  So once a minute the
- * query also covers the stored tables without ranges.  A loss of ranges shows at the next read.
+ * query also covers the stored tables without ranges.  For an ordinary login it then covers the tables that have got an
+ * index with code of their owner too.  Any other loss of ranges shows at the next read.
  */
 #include "postgres.h"
 
@@ -16,29 +17,20 @@
 #include "base/clock.h"
 #include "base/failpoint.h"
 #include "base/subtransaction.h"
-#include "relay/source.h"
+#include "relay/ranges/plans.h"
 #include "relay/supply/automatic.h"
 #include "relay/watch.h"
 
 #define RECHECK_MS TK_PAUSE(60000)
 
+/* $2 has the tables with code of their owners.  The facts about a table have some kilobytes, hence the limit. */
 #define LIST_ASKED \
-	"SELECT jsonb_agg(jsonb_build_object('id', source_oid, 'version', xmin::text, 'is_part', description ? 'bound', " \
-	"'is_new', source_bytes IS NULL)) " \
-	"FROM kafka.relay_table t WHERE is_automatic AND CASE WHEN source_bytes IS NULL " \
-	"THEN kafka.relay_is_unmeasured(t) ELSE $1::boolean AND is_stored AND NOT has_ranges END"
+	"SELECT array_agg(source_oid), array_agg(xmin::text) FROM (SELECT source_oid, xmin FROM kafka.relay_table t " \
+	"WHERE is_automatic AND CASE WHEN source_bytes IS NULL THEN kafka.relay_is_unmeasured(t) " \
+	"ELSE $1::boolean AND is_stored AND NOT has_ranges OR has_ranges AND source_oid = ANY ($2::oid[]) END " \
+	"ORDER BY random() LIMIT 2000) t"
 
-#define HAS_RANGES "kafka_relay_NAME.find_read_obstacle(id, kafka_relay_NAME.find_range_key(id, NULL)) IS NULL"
-
-/* pg_table_size() would wait for a migration, so a locked table is left to a later question. */
-#define MEASURE \
-	"SELECT jsonb_agg(a) FROM (SELECT id, version, has_ranges, CASE WHEN has_ranges AND NOT is_part THEN 0 " \
-	"WHEN id NOT IN (SELECT relation FROM pg_locks JOIN pg_database d ON d.oid = database " \
-	"WHERE mode = 'AccessExclusiveLock' AND relation IS NOT NULL AND datname = current_database()) " \
-	"THEN pg_table_size(id) END AS bytes FROM (SELECT *, " HAS_RANGES " AS has_ranges " \
-	"FROM jsonb_to_recordset($1::jsonb) t (id oid, version text, is_part boolean, is_new boolean) " \
-	"OFFSET 0) t WHERE (is_new OR has_ranges) AND EXISTS (SELECT FROM pg_class WHERE oid = id) OFFSET 0) a " \
-	"WHERE bytes IS NOT NULL"
+#define CHECKS_FOR_CODE "SELECT FROM kafka.relay WHERE role IS NOT NULL AND NOT options ? 'trust_table_owners'"
 
 static int64 ask_us = 0;
 static int64 choose_us = 0;
@@ -51,14 +43,28 @@ tk_stores_automatically(void)
 	return tk_relay_query("SELECT FROM kafka.relay WHERE kafka.relay_is_auto(store)", TK_NO_ARGS).nrows > 0;
 }
 
-static const char *
+/* Returns the arrays of the OIDs and the row versions of the tables to ask for.  They are null if there is none. */
+static TkTextRows
 list_asked_tables(void)
 {
 	bool		rechecks = tk_now_us() >= recheck_us;
+	const char *with_code = NULL;
 
 	if (rechecks)
 		recheck_us = tk_deadline_in(RECHECK_MS);
-	return tk_text_at(tk_relay_query(LIST_ASKED, TK_ARGS(rechecks ? "t" : "f")), 0, 0);
+	if (rechecks && tk_relay_query(CHECKS_FOR_CODE, TK_NO_ARGS).nrows > 0)
+		with_code = tk_list_tables_with_code(tk_control);
+	return tk_relay_query(LIST_ASKED, TK_ARGS(rechecks ? "t" : "f", with_code));
+}
+
+/* Returns the argument of kafka.relay_choose_stored(), or NULL if there is no news. */
+static const char *
+measure_tables(TkTextRows asked)
+{
+	TkPlanRequest request = {.tables = tk_text_at(asked, 0, 0),.forgotten = "0"};
+
+	return tk_text_at(tk_relay_query("SELECT kafka.relay_measure_tables($1::jsonb, $2::text[])",
+									 TK_ARGS(tk_read_plan_facts(tk_control, &request), tk_text_at(asked, 0, 1))), 0, 0);
 }
 
 /*
@@ -67,13 +73,14 @@ list_asked_tables(void)
 static bool
 choose_stored(void *arg)
 {
-	const TkRelay *relay = (const TkRelay *) arg;
-	const char *asked = tk_now_us() >= ask_us ? list_asked_tables() : NULL;
+	TkTextRows	asked = {0};
 	const char *answer = NULL;
 
-	if (asked != NULL)
+	if (tk_now_us() >= ask_us)
+		asked = list_asked_tables();
+	if (tk_text_at(asked, 0, 0) != NULL)
 	{
-		answer = tk_text_at(tk_ask_source(tk_control, relay, MEASURE, TK_ARGS(asked)), 0, 0);
+		answer = measure_tables(asked);
 		ask_us = answer == NULL ? tk_deadline_in(TK_HEARTBEAT_MS / 2) : 0;
 	}
 	else if (tk_now_us() < choose_us)
@@ -87,7 +94,7 @@ choose_stored(void *arg)
 void
 tk_choose_stored(const TkRelay *relay)
 {
-	ErrorData  *error = tk_try_subtransaction(choose_stored, (void *) relay);
+	ErrorData  *error = tk_try_subtransaction(choose_stored, NULL);
 
 	if (error != NULL && error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE)
 		ReThrowError(error);

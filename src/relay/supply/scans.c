@@ -185,7 +185,7 @@ make_plan(TkSourceScan *scan, TkRead *read)
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("a read of table %s waits for %s at the source", tk_qualified_name(scan->leaf), writer)));
 	key = tk_map_planned_key(read);
-	found = tk_relay_query("SELECT p -> 'key', p -> 'rows', coalesce($2::jsonb, kafka.relay_request_bounds(p, NULL)), "
+	found = tk_relay_query("SELECT p -> 'key', p -> 'rows', coalesce($2::jsonb, kafka.relay_request_bounds(NULL)), "
 						   "coalesce(p -> 'key', 'null') <> $3::jsonb, p ? 'index_files' "
 						   "FROM (VALUES ($1::jsonb)) v (p)",
 						   TK_ARGS(read->plan, cursor->place, cursor->source_key));

@@ -3,7 +3,7 @@
  *	  Reads some columns of some rows at the source, for the apply worker.
  *
  * The stream waits for such a read.  So the worker keeps its connection and the "plan" of each table
- * (../at_source/ranges.sql), and a read takes one round trip.  After a failure the table "rests": its changes go without
+ * (../ranges/plans.h), and a read takes one round trip.  After a failure the table "rests": its changes go without
  * their values for twice the time that the attempt has taken.  So the stream keeps two thirds of the time, even if a
  * migration locks the table for hours.
  */
@@ -19,6 +19,7 @@
 #include "base/subtransaction.h"
 #include "registry/read_rate.h"
 #include "relay/ranges/applied.h"
+#include "relay/ranges/plans.h"
 #include "relay/ranges/reader.h"
 #include "relay/source.h"
 #include "relay/tap/upstream.h"
@@ -40,43 +41,39 @@
 #define GATHER_FACTOR 30
 #define GATHER_US 100000
 
-/* The objects of release 2.0 and earlier lack "has_values". */
-#define ASK_FOR_PLAN \
-	"SELECT $1::oid::regclass, p ->> 'reader', p -> 'key', jsonb_path_query_array(p, '$.key[*].number') " \
-	"FROM kafka_relay_NAME.plan_read($1, NULL, NULL, NULL) p WHERE p ?& '{reader, has_values}'"
-
 /* No row is read in a snapshot that doesn't see the transaction "writer" yet. */
 #define SEES_WRITER \
 	"pg_visible_in_snapshot((pg_snapshot_xmax(snapshot)::text::bigint + age(pg_snapshot_xmax(snapshot)::xid) - " \
 	"age(writer))::text::xid8, snapshot)"
 
 /*
- * The lock comes before the snapshot, so the columns keep their names while the query is composed from their numbers.
- * The position is taken before the query can prune a page, because nobody flushes such a record.  On Aurora the insert
+ * The lock comes before the snapshot, in which the plan's check finds that the columns still have their names.  The
+ * position is taken before the query can prune a page, because nobody flushes such a record.  On Aurora the insert
  * position need not be one of the stream.  The ROLLBACK undoes what code of the table's owner has set.
  */
 #define READ_VALUES \
 	"BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ; SET LOCAL statement_timeout = '10s'; " \
-	"SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; LOCK TABLE ONLY %s IN ACCESS SHARE MODE; " \
-	"SELECT r.*, snapshot, position, file FROM (SELECT snapshot, id, pg_relation_filenode(id) AS file, " \
+	"SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL constraint_exclusion = off; " \
+	"LOCK TABLE ONLY %s IN ACCESS SHARE MODE; %s %s " \
+	"SELECT r.*, snapshot, position, file FROM (SELECT snapshot, pg_relation_filenode(id) AS file, " \
 	"greatest(pg_current_wal_insert_lsn(), pg_current_wal_lsn()) AS position, " SEES_WRITER " AS sees_writer " \
 	"FROM (VALUES (%u::oid, '%u'::xid)) t (id, writer), pg_current_snapshot() snapshot OFFSET 0) s " \
-	"LEFT JOIN LATERAL (SELECT * FROM %s(id, jsonb_build_object('key', %s::jsonb, 'values', %s::jsonb, " \
-	"'keys', %s::text, 'bytes', %d), NULL::%s[]) r (place bigint, writer xid, is_read boolean%s) " \
-	"WHERE sees_writer OFFSET 0) r ON true; ROLLBACK"
+	"LEFT JOIN LATERAL (SELECT * FROM (%s OFFSET 0) r WHERE sees_writer OFFSET 0) r ON true; ROLLBACK; %s"
 
 typedef struct TablePlan
 {
 	Oid			table;
 	int64		rests_until_us;
-	const char *name;			/* NULL: the table has no plan on this connection */
-	const char *reader;			/* the function that reads as the table's owner */
-	const char *key;
+	MemoryContext context;		/* has all that follows; NULL: the table has no plan on this connection */
+	const char *text;
+	TkPlanChecks checks;
 	List	   *key_numbers;
+	char	   *columns;		/* of the last read, or NULL */
+	char	   *query;			/* for these columns */
 } TablePlan;
 
 static HTAB *plans = NULL;
-static MemoryContext connection_context = NULL; /* also has the texts of the plans */
+static MemoryContext connection_context = NULL; /* the parent of the plans' contexts */
 static TkSource *source = NULL;
 static int64 all_rest_until_us = 0;
 static int64 last_read_us = 0;
@@ -113,7 +110,7 @@ close_connection(void)
 	source = NULL;
 	hash_seq_init(&status, plans);
 	while ((plan = hash_seq_search(&status)) != NULL)
-		plan->name = NULL;
+		plan->context = NULL;
 }
 
 void
@@ -141,36 +138,68 @@ open_connection(void)
 	source = opened;
 }
 
-/* Returns false if the source has no way to read the table by its keys. */
+static void
+forget_plan(TablePlan *plan)
+{
+	if (plan->context != NULL)
+		MemoryContextDelete(plan->context);
+	plan->context = NULL;
+}
+
+/* Returns false if the table can't be read by its keys. */
 static bool
 make_plan(TablePlan *plan)
 {
-	TkTextRows	answer = tk_ask_source(source, tk_tapped_relay, ASK_FOR_PLAN, TK_ARGS(psprintf("%u", plan->table)));
+	TkPlanRequest request = {.tables = psprintf("{%u}", plan->table),.forgotten = "0"};
+	const char *text = tk_text_at(tk_make_plans(source, &request), 0, TK_PLAN);
+	TkTextRows	key = tk_relay_query("SELECT jsonb_array_elements($1::jsonb -> 'key') -> 'number'", TK_ARGS(text));
+	TkPlanChecks checks;
 	MemoryContext caller;
 
-	if (answer.nrows == 0)
+	if (key.nrows == 0)
 		return false;
-	caller = MemoryContextSwitchTo(connection_context);
-	plan->name = pstrdup(tk_text_at(answer, 0, 0));
-	plan->reader = pstrdup(tk_text_at(answer, 0, 1));
-	plan->key = pstrdup(tk_text_at(answer, 0, 2));
+	checks = tk_compose_plan_checks(text, NULL);
+	plan->context = AllocSetContextCreate(connection_context, "relay value plan", ALLOCSET_SMALL_SIZES);
+	caller = MemoryContextSwitchTo(plan->context);
+	plan->text = pstrdup(text);
+	plan->checks.name = pstrdup(checks.name);
+	plan->checks.after_lock = pstrdup(checks.after_lock);
+	plan->checks.after_rollback = pstrdup(checks.after_rollback);
+	plan->columns = NULL;
 	plan->key_numbers = NIL;
-	for (char *next = tk_text_at(answer, 0, 3); *next != ']';)
-		plan->key_numbers = lappend_int(plan->key_numbers, (int) strtol(next + 1, &next, 10));
+	for (int i = 0; i < key.nrows; i++)
+		plan->key_numbers = lappend_int(plan->key_numbers, (int) tk_int_at(key, i, 0));
 	MemoryContextSwitchTo(caller);
 	return true;
 }
 
-static char *
-compose_read(const TkValueRead *read, const TablePlan *plan, const char *keys)
+/* Sets plan->query for these columns.  Most reads of a table have the same columns as the one before. */
+static void
+compose_query(TablePlan *plan, const char *columns)
 {
-	StringInfo	columns = makeStringInfo();
+	TkTextRows	composed;
 
-	for (const char *comma = read->columns; comma != NULL; comma = strchr(comma + 1, ','))
-		appendStringInfo(columns, ", v%d text", columns->len);
-	return psprintf(READ_VALUES, plan->name, plan->table, tk_streamed_xid, plan->reader, quote_literal_cstr(plan->key),
-					quote_literal_cstr(read->columns), quote_literal_cstr(keys),
-					(int) Max(tk_limit_read_bytes(READ_BYTES), 1), plan->name, columns->data);
+	if (plan->columns != NULL && strcmp(plan->columns, columns) == 0)
+		return;
+	composed = tk_relay_query("SELECT kafka.relay_compose_values($1::jsonb, $2::jsonb)", TK_ARGS(plan->text, columns));
+	if (plan->columns != NULL)
+	{
+		pfree(plan->columns);
+		pfree(plan->query);
+	}
+	plan->columns = MemoryContextStrdup(plan->context, columns);
+	plan->query = MemoryContextStrdup(plan->context, tk_text_at(composed, 0, 0));
+}
+
+/* Returns all statements of a read. */
+static char *
+compose_read(const TkValueRead *read, TablePlan *plan, const char *keys)
+{
+	const char *request = psprintf("{\"bytes\": %d}", (int) Max(tk_limit_read_bytes(READ_BYTES), 1));
+
+	compose_query(plan, read->columns);
+	return psprintf(READ_VALUES, plan->checks.name, plan->checks.after_lock, tk_compose_arguments(request, keys),
+					plan->table, tk_streamed_xid, plan->query, plan->checks.after_rollback);
 }
 
 static void
@@ -203,7 +232,8 @@ attempt_read(void *arg)
 	read->seen = (Datum) 0;
 	if (source == NULL)
 		open_connection();
-	if ((plan->name == NULL && !make_plan(plan)) || (keys = read->print_keys(plan->key_numbers, read->arg)) == NULL)
+	if ((plan->context == NULL && !make_plan(plan)) ||
+		(keys = read->print_keys(plan->key_numbers, read->arg)) == NULL)
 		return false;
 	deadline_us = tk_deadline_in(VISIBLE_MS);
 	for (long pause_ms = 1;; pause_ms *= 2)
@@ -239,7 +269,7 @@ try_read(TkValueRead *read)
 	if (error != NULL)
 		read->seen = (Datum) 0;
 	if (read->seen == (Datum) 0)
-		find_plan(read->table)->name = NULL;
+		forget_plan(find_plan(read->table));
 	if (error != NULL &&
 		(!tk_is_source_open(source) || error->sqlerrcode == ERRCODE_INSUFFICIENT_PRIVILEGE ||
 		 tk_try_subtransaction(end_transaction, NULL) != NULL))

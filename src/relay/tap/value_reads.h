@@ -12,7 +12,7 @@
 
 #include "relay/rows.h"
 
-/* The columns of TkValueRead.rows, as in ../at_source/values.sql.  A row of nulls says that no key was found. */
+/* The columns of TkValueRead.rows, as in kafka.relay_compose_values().  A row of nulls: no key was found. */
 enum
 {
 	TK_VALUES_PLACE, TK_VALUES_WRITER, TK_VALUES_IS_READ, TK_VALUES_FIRST

@@ -195,14 +195,17 @@ sub withhold_values
 	return $locker;
 }
 
-# Lets the source answer as the objects of release 2.0 do, which can't read the TOASTed values of an UPDATE. So each such
-# record has placeholders, and the whole row follows.
+# Lets the relay's reads of the TOASTed values of UPDATEs find no row. So each such record has placeholders, and the whole
+# row follows. Such a read takes no row unless its snapshot sees the UPDATE (src/relay/tap/value_reads.c).
 sub read_no_values
 {
-	my ($source, $name) = @_;
+	my ($source) = @_;
 
-	query($source, query($source, "SELECT pg_get_functiondef('kafka_relay_$name.plan_read'::regproc)")
-		  =~ s/ 'has_values', true,//r);
+	query($source, <<'SQL');
+ALTER FUNCTION pg_catalog.pg_visible_in_snapshot RENAME TO is_really_visible;
+CREATE FUNCTION pg_catalog.pg_visible_in_snapshot(xid8, pg_snapshot) RETURNS boolean LANGUAGE sql STABLE
+RETURN current_query() !~ 'sees_writer' AND is_really_visible($1, $2);
+SQL
 	return;
 }
 

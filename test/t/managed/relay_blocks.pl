@@ -75,7 +75,7 @@ SQL
 query($source, 'ALTER TABLE unchanged REPLICA IDENTITY FULL; ALTER TABLE unpublished REPLICA IDENTITY NOTHING');
 query($source, 'VACUUM ANALYZE ' . join ', ', @tables);
 create_relay($relay, 'bl', $source, q(options => '{"store": false}'));
-read_no_values($source, 'bl');
+read_no_values($source);
 create_pipeline($relay, 'bl', tables => [ grep { !/inserts|unpublished/ } @tables ],
 	options => { snapshot => 'none', skip_unchanged => \1, topic_partitions => 1 });
 query($relay, qq(SELECT kafka.add_table('bl', '$_', options => '{"operations": ["insert"]}')))

@@ -98,12 +98,14 @@ catch_up($relay);
 # A collation has another version.
 my $steps = qr/REINDEX DATABASE CONCURRENTLY shop, and then ALTER COLLATION public.os REFRESH VERSION\./;
 my $hint  = qr/$steps( Then repeat the call\.)?$/m;
-my $find_key = q(SELECT kafka_relay_co.find_range_key('passing'::regclass, '%s'));
-my $key      = at_source(sprintf $find_key, '[]');
-my $old_key  = at_source("SELECT '$key'::jsonb #- '{0, version}'");
+my $choose_key = q(SELECT kafka.relay_choose_range_key('{"indexes": [{"columns": [{"number": 1, "not_null": true,
+	"has_default_class": true, "collations": [{"oid": 1, "version": "%s"}]}]}]}', NULL, '%s') -> 'key');
+my $key     = query($relay, sprintf $choose_key, 1, '[]');
+my $old_key = query($relay, "SELECT '$key'::jsonb #- '{0, version}'");
+is(query($relay, sprintf $choose_key, 1, $key), $key, 'a cursor goes on while its collation keeps its version');
+isnt(query($relay, sprintf $choose_key, 2, $key), $key, 'a cursor ends when its collation has another version');
+is(query($relay, sprintf $choose_key, 2, $old_key), $old_key, 'a cursor of 1.6, which has no version, goes on');
 update_library('en', q('1'));
-isnt(at_source(sprintf $find_key, $key), $key, 'a cursor ends when another version is recorded for its collation');
-is(at_source(sprintf $find_key, $old_key), $old_key, 'a cursor of 1.6, which has no version, goes on');
 like(try_repair($_), qr/no verdict: .*collation public.os has changed.*\nHINT: .*$hint/,
 	"$_ has no verdict while a collation of its key has another version") foreach qw(passing nested);
 like(try_repair('stored'), qr/no verdict.*\nHINT: (?!.*resync)/, 'a stored table has no verdict then');

@@ -21,6 +21,14 @@ CREATE UNLOGGED TABLE events_rest PARTITION OF events DEFAULT;
 CREATE MATERIALIZED VIEW sums AS SELECT 1;
 CREATE SCHEMA crm CREATE TABLE leads (id int PRIMARY KEY) CREATE TABLE tokens (id int PRIMARY KEY);
 CREATE SCHEMA many;
+CREATE ROLE app;
+CREATE ROLE reader LOGIN REPLICATION;
+CREATE FUNCTION twice(int) RETURNS int LANGUAGE sql IMMUTABLE RETURN 2 * $1;
+CREATE SCHEMA coded CREATE TABLE own (id int PRIMARY KEY) CREATE INDEX ON own (public.twice(id))
+	CREATE TABLE builtin (id int PRIMARY KEY) CREATE INDEX ON builtin (abs(id));
+ALTER FUNCTION twice OWNER TO app;
+ALTER TABLE coded.own OWNER TO app;
+ALTER TABLE coded.builtin OWNER TO app;
 CREATE SCHEMA logs CREATE TABLE small (id int) CREATE TABLE large (id int) WITH (fillfactor = 10)
 	CREATE TABLE coded (id int NOT NULL UNIQUE) CREATE TABLE nullable (id int UNIQUE);
 CREATE SCHEMA odd CREATE TABLE "User's $Tag" (id int) CREATE TABLE kept (id int) CREATE TABLE other (id int);
@@ -114,6 +122,11 @@ foreach my $case (
 	is(join(' ', $plan =~ /^  \+ snapshot of table logs\.(\w+)/mg), $read, "the snapshots with store: $store");
 	is_deeply([ $plan =~ /^WARNING: .*but not their existing rows: (.*)/mg ], \@unread, 'the other tables are named');
 }
+
+$plan = plan_with('include: public\..*' => 'include: coded\..*', '${URL}' => '${URL} user=reader',
+	"'.*\\.email'" => "'.*'", 'mask: omit' => 'mask: none');
+like($plan, qr/^WARNING: .*not read these tables by ranges\N*: coded\.own\n.*^HINT: \N*trust_table_owners: true$/ms,
+	"a plan names a table whose index has code of its owner, and the way to allow ranges");
 
 my %odd = ("'.*\\.email'" => "'.*'", 'mask: omit' => 'mask: none');
 my ($store) = plan_with(%odd, 'include: public\..*' => "include: odd\\..*\n  store: odd\\.kept") =~ /^HINT: .*(store: .*)/m;

@@ -21,8 +21,8 @@ INSERT INTO draft SELECT g * 1000000, g, 0, repeat(md5(g::text), 80) FROM genera
 SQL
 create_relay($relay, 'mo', $source, q(include => 'public.docs', options => '{"store": true}'));
 
-# The rows move before each read. That commit isn't flushed, so the relay learns the new keys only after the read. They
-# also move with each heartbeat, and so behind each read and each meeting.
+# The rows move in the plan of each read, which asks for the table's size. That commit isn't flushed, so the relay learns
+# the new keys only after the read. They also move with each heartbeat, and so behind each read and each meeting.
 query($source, <<'SQL');
 BEGIN;
 ALTER TABLE draft RENAME TO docs;
@@ -31,11 +31,11 @@ CREATE FUNCTION move_rows() RETURNS void LANGUAGE sql
 CREATE FUNCTION move_at_heartbeat() RETURNS trigger LANGUAGE plpgsql
 	AS 'BEGIN PERFORM public.move_rows(); RETURN NULL; END';
 CREATE TRIGGER move AFTER UPDATE ON kafka_relay_mo.heartbeat EXECUTE FUNCTION move_at_heartbeat();
-ALTER FUNCTION kafka_relay_mo.find_old_writer RENAME TO find_real_writer;
-CREATE FUNCTION kafka_relay_mo.find_old_writer(relid oid, horizon xid8) RETURNS text LANGUAGE plpgsql AS $$
+ALTER FUNCTION pg_catalog.pg_table_size RENAME TO measure_table;
+CREATE FUNCTION pg_catalog.pg_table_size(relid regclass) RETURNS bigint LANGUAGE plpgsql SET lock_timeout = 0 AS $$
 BEGIN
 	PERFORM public.move_rows(), set_config('synchronous_commit', 'off', true);
-	RETURN kafka_relay_mo.find_real_writer(relid, horizon);
+	RETURN measure_table(relid);
 END $$;
 COMMIT;
 SQL

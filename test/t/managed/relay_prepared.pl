@@ -114,7 +114,7 @@ FROM unnest('{typed, by_type, by_collation, by_operator}'::text[]) t \gexec
 COMMIT;
 SQL
 has_copies($relay, $source, "neither the role nor a table's owner needs a right on the table's types", '^shop');
-is(logged($source, qr/COPY shop\.typed/), 0, '... and a table is read by ranges if its owner can compare the key');
+is(logged($source, qr/COPY shop\.typed/), 0, '... and a table is read by ranges if the role can compare the key');
 is(logged($relay, qr/can't be copied/), 0, '... without a failed attempt');
 query($source, 'DROP TABLE shop.by_type, shop.by_collation, shop.by_operator');
 
@@ -130,7 +130,7 @@ foreach my $statement ('TABLE private.secrets', 'DELETE FROM orders', q(SELECT k
 	like(try_as('reader', $statement), qr/permission denied|must be owner/, "the role may not run $statement");
 }
 like(try_as('app', "SELECT kafka_relay_rp.$_"), qr/permission denied for function/, "no other role may call $_")
-  foreach 'release()', q(repeat('table', 0)), 'beat(NULL)', 'claim(NULL)', 'lend_reader(0)', 'unpublish_unmatched()';
+  foreach 'release()', q(repeat('table', 0)), 'beat(NULL)', 'claim(NULL)', 'unpublish_unmatched()';
 is(try_as('reader', <<'SQL'), '', "a type of the caller's session doesn't get into the functions");
 CREATE FUNCTION pg_temp.is_caller() RETURNS boolean LANGUAGE plpgsql
 	AS $$BEGIN RAISE WARNING 'runs as %', current_user; RETURN true; END$$;
@@ -139,30 +139,7 @@ SELECT kafka_relay_rp.describe_table('orders'::regclass);
 SELECT kafka_relay_rp.repeat('table', 'orders'::regclass);
 SQL
 
-my $read = <<'SQL';
-SELECT kafka_relay_rp.lend_reader('orders'::regclass) AS function \gset
-SELECT jsonb_build_object('limit', 9, 'key', kafka_relay_rp.find_range_key('orders'::regclass, NULL)) AS request \gset
-CHANGE;
-SELECT count FROM :function('public.orders'::regclass, :'request', NULL::public.orders[])
-	r (count bigint, bytes bigint, keys text[], hashes bigint[]);
-SQL
-query($source, q(CREATE SCHEMA own AUTHORIZATION reader;
-	CREATE FUNCTION own.concat(int) RETURNS text LANGUAGE sql RETURN (SELECT 1 / (count(*) - count(*)) FROM orders)));
-is(logged($source, qr/COPY public\.orders/), 0, 'the role reads by ranges, in a function of the owner');
-is($source->safe_psql('postgres', $read =~ s/CHANGE/SET search_path = own/r, extra_params => [ '-U', 'reader' ]),
-	'2', "... which ignores the caller's search_path");
-like(try_as('reader', $read =~ s/CHANGE/CREATE TEMPORARY VIEW v AS SELECT/r), qr/has temporary tables/,
-	'... and refuses temporary objects');
-like(try_as('reader', $read =~ s/CHANGE//r =~ s/public\.orders/private.secrets/gr), qr/permission denied/,
-	'... and other tables');
-like(try_as('reader', $read =~ s/CHANGE//r =~ s/:'request'/'{"limit": 9, "key": []}'/r), qr/changed its key/,
-	'... and another key');
-foreach my $change ('REVOKE SELECT ON orders FROM reader', 'ALTER TABLE orders ENABLE ROW LEVEL SECURITY')
-{
-	like(try_sql($source, "BEGIN; $change; SET SESSION AUTHORIZATION reader;\n" . $read =~ s/CHANGE//r),
-		qr/may not read all rows/, "... and rows that the role can't read after $change");
-}
-query($source, 'DROP SCHEMA own CASCADE');
+is(logged($source, qr/COPY public\.orders/), 0, 'the role reads by ranges');
 
 query($source, 'ALTER TABLE shop.typed ENABLE ROW LEVEL SECURITY');
 query($source, relay_becomes($relay, qr/^incomplete\|row-level/, 'a table has policies') =~ /refuses.* (GRANT .*)\./);
@@ -304,12 +281,8 @@ $create = qq(CALL kafka.create_relay('rp', $limited, options => '{"store": true,
 ok($removal, "another relay can't take the objects");
 is(try_as('reader', $removal), '', '... until the role has followed the hint for a relay that is gone');
 query($source, 'REVOKE TEMPORARY ON DATABASE postgres FROM PUBLIC');
-my ($grant) = try_sql($relay, "\\c second\n$create") =~ /WARNING: .*cannot read tables by ranges.*, run (GRANT .*?)\./s;
-is(query($relay, 'SELECT count(*) FROM orders', database => 'second'), '4', '... which needs no administrator');
-
-my $plan = q(SET SESSION AUTHORIZATION reader;
-	SELECT p ? 'key', p ? 'grant' FROM kafka_relay_rp.plan_read('orders'::regclass, NULL, NULL, NULL) p);
-is(query($source, $plan),            'f|t', 'an owner without TEMPORARY has no ranges');
-is(query($source, "$grant; $plan"), 't|f', "... until the GRANT of create_relay's warning");
+unlike(try_sql($relay, "\\c second\n$create"), qr/TEMPORARY/, "the role needs no TEMPORARY for the tables' owners");
+is(query($relay, 'SELECT count(*) FROM orders', database => 'second'), '4', 'the new relay needs no administrator');
+is(logged($source, qr/read_as_/), 0, "the role reads in no function of a table's owner");
 
 done_testing();

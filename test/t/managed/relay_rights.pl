@@ -66,7 +66,7 @@ set_failpoint($relay, 'relay-ranges-read:wait');
 query($source, 'ALTER TABLE indexed ALTER v TYPE text USING v || $$$$');
 wait_until { logged($relay, qr/fail-point "relay-ranges-read" waits/) } 'the comparison';
 my $function = query($source, q(SELECT oid::regproc FROM pg_proc WHERE proname ~ '^read_as'));
-like(try_sql($source, "SET ROLE writer; SELECT FROM $function(0, '{}', '{}'::int[]) r (n int)"),
+like(try_sql($source, "SET ROLE writer; SELECT FROM $function('SELECT 1', '{}'::int[], 0) r (n int)"),
 	qr/permission denied/, "no other role may call the function of the table's owner");
 query($source, "SET ROLE app; ALTER FUNCTION $function SECURITY INVOKER SET role = app");
 set_failpoint($relay, '');

@@ -31,12 +31,14 @@ CREATE ROLE admin SUPERUSER LOGIN;
 CREATE ROLE reader LOGIN REPLICATION BYPASSRLS;
 CREATE ROLE free BYPASSRLS;
 CREATE ROLE bound;
+CREATE ROLE app;
 CREATE TABLE users (email text PRIMARY KEY, n int, body text);
 ALTER TABLE users ALTER body SET STORAGE EXTERNAL;
 CREATE TABLE docs (LIKE users INCLUDING ALL);
 INSERT INTO users SELECT g || '@example.org', 0, repeat('x', 3000) FROM generate_series(1, 10) g;
 INSERT INTO docs SELECT g, 0, repeat('x', 3000) FROM generate_series(1, 3000) g;
 SQL
+query($source, 'ALTER TABLE users OWNER TO app');
 query($source, join ';', map { "CREATE TABLE small_$_ (id int PRIMARY KEY); INSERT INTO small_$_ VALUES (1)" } 1 .. 150);
 query($source, <<"SQL") foreach qw(free bound);
 CREATE TABLE of_$_ (id int PRIMARY KEY);
@@ -54,20 +56,25 @@ create_pipeline($relay, 'sp', tables => [qw(users docs of_free of_bound)],
 	options => { snapshot => 'none', toast => 'fetch', topic_partitions => 1 });
 query($relay, "SELECT kafka.resync('sp', '$_')") foreach qw(of_free of_bound);
 catch_up($relay);
-is(count_rows('of_free'), 2, 'a table with forced policies has ranges if its owner and the relay bypass these');
-is(count_rows('of_bound'), 0, 'a table whose owner is bound by its policies has no ranges');
-like(query($relay, 'SELECT reason FROM kafka.warnings'),
-	qr/^\N*of_bound\N*has FORCE ROW LEVEL SECURITY, and role bound lacks BYPASSRLS$/, 'its warning names the obstacle');
+is(count_rows($_), 2, "$_ has ranges in spite of forced policies, because the relay's role bypasses these")
+  foreach qw(of_free of_bound);
 
 my $entries;
 foreach my $user (1 .. 10)
 {
 	query($source, "UPDATE users SET n = 1 WHERE email = '$user\@example.org'");
 	catch_up($relay);
-	$entries //= count_entries('read_as|begin_read');
+	$entries //= count_entries('kafka_relay\.(request|keys)|^COPY');
 }
 is(count_rows('users'), 10, 'each row has come whole');
-is(count_entries('read_as|begin_read'), $entries, 'a further read of a table makes no entry in pg_stat_statements');
+is(count_entries('kafka_relay\.(request|keys)|^COPY'), $entries, 'a further read of a table makes no entry in pg_stat_statements');
+query($source, 'ALTER ROLE reader NOBYPASSRLS');
+query($relay, q(SELECT kafka.resync('sp', 'of_bound')));
+wait_until { query($relay, 'SELECT count(*) FROM kafka.warnings') } 'the warning';
+like(query($relay, 'SELECT reason FROM kafka.warnings'),
+	qr/^\N*of_bound\N*has FORCE ROW LEVEL SECURITY, and role reader lacks BYPASSRLS$/,
+	'a table whose policies bind the role has no ranges, and its warning names the obstacle');
+query($source, 'ALTER ROLE reader BYPASSRLS');
 is(count_entries('example'), 0, 'no entry has a key');
 
 # At this rate the backfill would take three minutes.

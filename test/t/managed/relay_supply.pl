@@ -56,7 +56,7 @@ ALTER TABLE keyless REPLICA IDENTITY FULL;
 ANALYZE;
 SQL
 create_relay($relay, 'sy', $source, q(options => '{"store": false}'));
-read_no_values($source, 'sy');
+read_no_values($source);
 
 # These changes come after the read of the rows, and before the rows.
 hold_at('relay-supply-held', sub {

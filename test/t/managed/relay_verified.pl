@@ -176,7 +176,7 @@ my $call = background_sql($relay, q(CALL kafka.repair('vy', 'mixed', true)));
 await_phase($relay, 'reading the table');
 my %plans;
 wait_until { $plans{ query($source, q(SELECT max(query_start) FROM pg_stat_activity
-	WHERE query ~ 'plan_read' AND pid <> pg_backend_pid())) }++; keys %plans > 5 } 'several attempts to read';
+	WHERE application_name ~ 'kafka relay' AND query ~ 'has_blocks|^ROLLBACK' AND pid <> pg_backend_pid())) }++; keys %plans > 5 } 'several attempts to read';
 is(query($relay, 'SELECT round FROM kafka.stat_progress_verify'), 1, 'a repair waits until the source shows a commit');
 query($source, 'ALTER SYSTEM RESET synchronous_standby_names');
 $source->reload;
@@ -252,20 +252,22 @@ is(verification($relay, 'vy', 'parts'), 'equal: 200 matching, 200 repaired', 'au
 query($relay, q(CALL kafka.alter_relay('vy', options => '{"store": "public.kept_rows"}')));
 catch_up($relay);
 
-# This function stands for wide rows: a read of many rows runs into the time limit.
+# This function stands for wide rows: a read of many rows runs into the time limit. The planner calls it for each query.
 query($source, <<'SQL');
-ALTER FUNCTION kafka_relay_vy.begin_read RENAME TO begin_narrow_read;
-CREATE FUNCTION kafka_relay_vy.begin_read(relid oid, reader text, request jsonb)
-RETURNS TABLE (snapshot pg_snapshot, "position" pg_lsn, digests jsonb, call text, rest text) LANGUAGE plpgsql AS $$
+CREATE FUNCTION limit_read() RETURNS int LANGUAGE plpgsql IMMUTABLE AS $$
+DECLARE
+	size int := nullif(current_setting('kafka_relay.request', true), '')::jsonb -> 'limit';
 BEGIN
-	IF relid::regclass::text ~ 'parts_0|kept_rows' THEN
-		RAISE LOG 'a read of % rows', request -> 'limit';
-		IF (request -> 'limit')::integer > 40 THEN
-			RAISE query_canceled;
-		END IF;
+	IF size IS NOT NULL THEN
+		RAISE LOG 'a read of % rows', size;
 	END IF;
-	RETURN QUERY SELECT * FROM kafka_relay_vy.begin_narrow_read(relid, reader, request);
+	IF size > 40 THEN
+		RAISE query_canceled;
+	END IF;
+	RETURN 0;
 END $$;
+CREATE STATISTICS of_parts ON (id + limit_read()) FROM parts_0;
+CREATE STATISTICS of_kept_rows ON (id + limit_read()) FROM kept_rows;
 SQL
 foreach my $call (q(CALL kafka.verify('vy', 'parts')), q(SELECT kafka.resync('vy', 'parts')),
 	q(SELECT kafka.relay_doubt('{kept_rows}', 'a test says so')))
