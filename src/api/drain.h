@@ -23,7 +23,7 @@ typedef enum TkArrivalState
 typedef struct TkArrival
 {
 	int64		ticket;			/* the number of the request for a heartbeat */
-	XLogRecPtr	position;		/* at the source; the heartbeat ends after it */
+	int64		heartbeat;		/* the number of the one that has answered it; 0: none yet */
 	XLogRecPtr	progress;		/* grows with each transaction that the relay applies */
 	char		reason[512];	/* of the relay's state; may be empty */
 	bool		is_lost;		/* the source has no slot, so the rest never arrives */

@@ -45,8 +45,7 @@
 	"THEN kafka_relay_NAME.is_wanted(oid) END ORDER BY kafka_relay_NAME.count_ancestors(oid), oid) w (id)"
 
 #define LIST_NAMES \
-	"SELECT split_part(kafka_relay_NAME.name_history(), '.', 1) || '.' || " \
-	"(SELECT oid FROM pg_database WHERE datname = current_database()), " \
+	"SELECT (SELECT oid FROM pg_database WHERE datname = current_database()), " \
 	"coalesce(jsonb_agg(jsonb_build_object('kind', kind, 'id', id::bigint, 'schema', nspname, 'name', name)), '[]') " \
 	"FROM (SELECT 'table', id, relnamespace, relname FROM " WANTED_TABLES " JOIN pg_class ON oid = id UNION ALL " \
 	"SELECT 'type', oid, typnamespace, typname FROM pg_type WHERE CASE WHEN oid >= 16384 AND typarray <> 0 " \
@@ -130,18 +129,19 @@ has_own_schema(const TkRelay *relay)
  * was invalidated in the same history, or is missing although the server has not restarted since the last heartbeat.
  */
 static bool
-has_lost_only_slot(TkSource *source, const TkRelay *relay)
+has_lost_only_slot(TkSource *source, TkSource *replication, const TkRelay *relay)
 {
-	TkTextRows	last = tk_relay_query("SELECT heartbeat ->> 'history', heartbeat ->> 'server' FROM kafka.relay",
-									  TK_NO_ARGS);
+	TkTextRows	system = tk_source_query(replication, "IDENTIFY_SYSTEM", TK_NO_ARGS);
+	TkTextRows	last = tk_relay_query("SELECT coalesce(heartbeat ->> 'proven', heartbeat ->> 'history'), "
+									  "heartbeat ->> 'server' FROM kafka.relay", TK_NO_ARGS);
 
 	return tk_ask_source(source, relay,
 						 "SELECT true FROM (SELECT) r LEFT JOIN pg_replication_slots s "
 						 "ON slot_name = 'kafka_relay_NAME' AND database = current_database() "
-						 "WHERE kafka_relay_NAME.name_history() = $1 AND CASE WHEN slot_name IS NULL "
-						 "THEN kafka_relay_NAME.name_server() = $2 "
+						 "WHERE $1 = $3 || '.' || $4 AND CASE WHEN slot_name IS NULL THEN " TK_SERVER_NAME " = $2 "
 						 "ELSE wal_status = 'lost' OR to_jsonb(s) ->> 'invalidation_reason' IS NOT NULL END",
-						 TK_ARGS(tk_text_at(last, 0, 0), tk_text_at(last, 0, 1))).nrows > 0;
+						 TK_ARGS(tk_text_at(last, 0, 0), tk_text_at(last, 0, 1), tk_text_at(system, 0, 0),
+								 tk_text_at(system, 0, 1))).nrows > 0;
 }
 
 /*
@@ -175,7 +175,7 @@ detach_copies(const TkRelay *relay, const char *renews_since, bool has_same_hist
 	tk_relay_commit();
 }
 
-/* The slot's creation, or an adoption's heartbeat, flushes these transactions. */
+/* The slot's creation, or an adoption's fence, flushes these transactions. */
 static void
 publish_tables(TkSource *source, const TkRelay *relay)
 {
@@ -242,6 +242,7 @@ follow_catalog(TkSource *source, const TkRelay *relay)
 {
 	const char *gone = "source_oid IS NULL OR source_oid NOT IN (SELECT id FROM jsonb_to_recordset($1::jsonb) o (id "
 	"oid))";
+	const char *system = tk_text_at(tk_source_query(source, "IDENTIFY_SYSTEM", TK_NO_ARGS), 0, 0);
 	TkTextRows	catalog = tk_ask_source(source, relay, LIST_NAMES, TK_NO_ARGS);
 	const char *objects = tk_text_at(catalog, 0, 1);
 	TkTextRows	messages = tk_ask_source(source, relay, "SELECT jsonb_build_object('descriptions', ARRAY(SELECT d || "
@@ -250,7 +251,7 @@ follow_catalog(TkSource *source, const TkRelay *relay)
 
 	tk_close_source(source);
 	if (tk_relay_query("UPDATE kafka.relay SET cluster = $1 WHERE cluster IS DISTINCT FROM $1 RETURNING true",
-					   TK_ARGS(tk_text_at(catalog, 0, 0))).nrows > 0)
+					   TK_ARGS(psprintf("%s.%s", system, tk_text_at(catalog, 0, 0)))).nrows > 0)
 		match_copies_by_name(objects);
 	tk_relay_commit();
 
@@ -417,7 +418,7 @@ tk_prepare_renewed_stream(const TkRelay *relay, const char *since)
 	XLogRecPtr	start;
 
 	tk_install_at_source(source, relay);
-	detach_copies(relay, since, since != NULL || (!relay->is_released && has_lost_only_slot(source, relay)));
+	detach_copies(relay, since, since != NULL || (!relay->is_released && has_lost_only_slot(source, creator, relay)));
 	tk_stop_subscription(relay);
 	tk_drop_source_slot(source, relay);
 	publish_tables(source, relay);

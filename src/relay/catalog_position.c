@@ -7,7 +7,7 @@
  * open writers of the cluster have ended.  An adoption can't wait for hours, so it takes these steps instead:
  *
  *	1. Take a snapshot.
- *	2. Commit a heartbeat, and read the position.  All that the snapshot sees has committed before that position.
+ *	2. Take a fence (fence.c).  All that the snapshot sees has committed before that position.
  *	3. Look for the locks of open migrations.
  *	4. Compare the catalog by a new snapshot with the catalog by the first one.
  *
@@ -20,6 +20,7 @@
 #include "base/failpoint.h"
 #include "base/process.h"
 #include "relay/catalog_position.h"
+#include "relay/fence.h"
 #include "relay/meeting.h"
 #include "relay/source.h"
 #include "relay/trouble.h"
@@ -35,7 +36,7 @@
 	"WHEN l.database <> (SELECT oid FROM pg_database WHERE datname = current_database()) THEN false " \
 	"WHEN l.mode = 'RowExclusiveLock' THEN l.relation = 'kafka_relay_NAME.message'::regclass " \
 	"WHEN l.mode = 'AccessExclusiveLock' AND l.locktype = 'relation' " \
-	"THEN kafka_relay_NAME.is_wanted(l.relation) END) ORDER BY 1 LIMIT 1"
+	"THEN " TK_IS_RELAYED("l.relation") " END) ORDER BY 1 LIMIT 1"
 
 /* The result changes with each catalog row from which descriptions are made.  Temporary tables don't count. */
 #define DIGEST_CATALOG \
@@ -119,7 +120,7 @@ tk_read_catalog_at_new_slot(const TkRelay *relay, TkSource *reader, TkSource *co
 static bool
 has_open_migration(const TkRelay *relay, TkSource *control)
 {
-	TkTextRows	found = tk_ask_source(control, relay, FIND_MIGRATION, TK_NO_ARGS);
+	TkTextRows	found = tk_ask_source(control, relay, FIND_MIGRATION, TK_ARGS(relay->include, relay->exclude));
 	bool		is_open = found.nrows > 0;
 
 	show_wait(tk_text_at(found, 0, 0));
@@ -135,8 +136,7 @@ try_snapshot(const TkRelay *relay, TkSource *reader, TkSource *control)
 
 	(void) tk_source_query(reader, "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ; SELECT", TK_NO_ARGS);
 	TK_FAILPOINT(RELAY_CATALOG_SNAPSHOT);
-	(void) tk_ask_source(control, relay, "SELECT kafka_relay_NAME.beat($1)", TK_ARGS(relay->id));
-	position = tk_parse_lsn(tk_text_at(tk_source_query(control, "SELECT pg_current_wal_lsn()", TK_NO_ARGS), 0, 0));
+	position = tk_await_durable_fence(control);
 	if (!has_open_migration(relay, control))
 	{
 		const char *present = tk_text_at(tk_source_query(control, DIGEST_CATALOG, TK_NO_ARGS), 0, 0);

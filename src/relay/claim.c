@@ -6,7 +6,9 @@
  * and write notes.  A second relay of the same name may be a mistake, so it must prove that the first one is lost:
  *
  *	1. The slot stays free and no heartbeat is sent for WATCH_MS.  A relay sends heartbeats whenever it can reach its
- *	   source, even if its subscription is disabled, its apply worker fails, or its pipelines are paused.
+ *	   source, even if its subscription is disabled, its apply worker fails, or its pipelines are paused.  Each heartbeat
+ *	   changes the application_name of its connection, which all roles can see.  A relay of version 2.0 or earlier raises
+ *	   the number in the table instead.
  *	2. A relay that is only down looks like a lost one.  So the new relay keeps the former id as the key "former" of
  *	   kafka.relay.adoption, and returns the claim if the former relay asks for it, or if the new relay is dropped.
  *
@@ -34,7 +36,16 @@
 /* With a relay's id this has 62 bytes, and so fits into application_name. */
 #define REQUEST "'transactional_kafka relay ' || $1"
 
-#define READ_CLAIM "SELECT relay, relay || ' ' || number FROM kafka_relay_NAME.heartbeat"
+/* A sign of life has the first characters of the relay's id, and a digit.  Monitors keep a series for each such name. */
+#define SIGN_OF_LIFE "transactional_kafka relay %.23s %d"
+#define SIGNS 3
+
+/* The third column has the signs of life that aren't among $1.  A dead connection keeps its sign, and then vanishes. */
+#define READ_CLAIM \
+	"SELECT relay, relay || ' ' || number, nullif(ARRAY(SELECT pid || application_name FROM pg_stat_activity " \
+	"WHERE datname = current_database() " \
+	"AND starts_with(application_name, 'transactional_kafka relay ' || left(relay::text, 23) || ' ') " \
+	"EXCEPT SELECT unnest($1::text[])), '{}') FROM kafka_relay_NAME.heartbeat"
 #define FIND_FORMER \
 	"SELECT adoption ->> 'former' FROM kafka.relay WHERE adoption ? 'former' AND NOT adoption ? 'streams'"
 
@@ -55,11 +66,20 @@ tk_require_free_slot(TkSource *source, const TkRelay *relay)
 				 errhint(ALIVE_HINT)));
 }
 
+const char *
+tk_make_sign_of_life(const TkRelay *relay)
+{
+	static int	sign = 0;
+
+	sign = (sign + 1) % SIGNS;
+	return psprintf(SIGN_OF_LIFE, relay->id, sign);
+}
+
 /* The caller commits the former id before it takes the claim, so that a failed call can return the claim too. */
 void
 tk_prove_relay_lost(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	first = tk_ask_source(source, relay, READ_CLAIM, TK_NO_ARGS);
+	TkTextRows	first = tk_ask_source(source, relay, READ_CLAIM, TK_ARGS("{}"));
 	int64		deadline = tk_deadline_in(WATCH_MS);
 
 	do
@@ -68,12 +88,13 @@ tk_prove_relay_lost(TkSource *source, const TkRelay *relay)
 
 		tk_nap(2 * TK_TICK_MS);
 		tk_require_free_slot(source, relay);
-		last = tk_ask_source(source, relay, READ_CLAIM, TK_NO_ARGS);
-		if (first.nrows == 0 || last.nrows == 0 || strcmp(tk_text_at(first, 0, 1), tk_text_at(last, 0, 1)) != 0)
+		last = tk_ask_source(source, relay, READ_CLAIM, TK_ARGS(tk_text_at(first, 0, 2)));
+		if (first.nrows == 0 || last.nrows == 0 || strcmp(tk_text_at(first, 0, 1), tk_text_at(last, 0, 1)) != 0 ||
+			tk_text_at(last, 0, 2) != NULL)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_IN_USE),
 					 errmsg("the source already has a relay \"%s\", which is alive", relay->name),
-					 errdetail("That relay has just written to the table %s.heartbeat.", relay->prefix),
+					 errdetail("That relay has just sent a heartbeat."),
 					 errhint(ALIVE_HINT)));
 	} while (tk_ms_until(deadline) > 0);
 

@@ -24,6 +24,12 @@ typedef void (*TkTick) (void);
 /* From this version on, a source's standbys can keep a copy of a slot. */
 #define TK_FAILOVER_SLOT_VERSION 170000
 
+/* An expression that names this run of the source's server, and the database.  A clone or a standby has another name. */
+#define TK_SERVER_NAME \
+	"(SELECT concat(extract(epoch FROM pg_postmaster_start_time()), ' ', oid) FROM pg_database " \
+	"WHERE datname = current_database())"
+#define TK_NAME_SERVER "SELECT " TK_SERVER_NAME
+
 /* The connection is closed with the current memory context at the latest.  tick may be NULL. */
 extern TkSource *tk_connect_source(const char *conninfo, TkLogin login, bool replication, TkTick tick);
 extern void tk_close_source(TkSource *source);

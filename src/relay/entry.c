@@ -105,6 +105,32 @@ tk_unlock_relay_entry(void)
 	LWLockRelease(relays->lock);
 }
 
+/*
+ * The fences of an earlier server are dropped, because a crash may have taken their positions back.  A full queue loses
+ * its newest heartbeat, whose waiters are content with a later one.
+ */
+void
+tk_queue_heartbeat(TkHeartbeat heartbeat, const char *server)
+{
+	TkRelayEntry *entry = tk_lock_relay_entry();
+	TkHeartbeats *sent = &entry->heartbeats;
+	int			kept = 0;
+
+	if (strcmp(sent->server, server) != 0)
+		sent->count = 0;
+	strlcpy(sent->server, server, sizeof(sent->server));
+	for (int i = 0; i < sent->count && kept < TK_HEARTBEATS_MAX - 1; i++)
+	{
+		if (sent->queue[i].number > entry->state.heartbeat_number)
+			sent->queue[kept++] = sent->queue[i];
+	}
+	sent->queue[kept] = heartbeat;
+	sent->count = kept + 1;
+	if (entry->apply_worker != NULL)
+		SetLatch(entry->apply_worker);
+	tk_unlock_relay_entry();
+}
+
 void
 tk_forget_stream_state(void)
 {
@@ -112,6 +138,7 @@ tk_forget_stream_state(void)
 
 	if (entry != NULL)
 	{
+		entry->heartbeats.count = 0;
 		entry->state.passed = InvalidXLogRecPtr;
 		entry->state.committed_at = entry->state.applied_at = 0;
 		entry->state.heartbeat = entry->state.error.sqlerrcode = 0;
@@ -170,6 +197,8 @@ tk_take_relay_entry(void)
 	{
 		entry->database = MyDatabaseId;
 		entry->supervisor = MyLatch;
+		entry->apply_worker = NULL;
+		entry->heartbeats.count = 0;
 		entry->applied.worker = 0;
 		entry->applied.count = 0;
 		entry->state = (TkRelayState)

@@ -58,14 +58,15 @@ typedef struct TkRelayState
 	/* The gate: see tap/apply_limit.c */
 	XLogRecPtr	limit;			/* the apply worker begins the transactions that commit before this position */
 	XLogRecPtr	passed;			/* the commit of the last one that it has begun */
-	XLogRecPtr	waiting;		/* the commit of the one before which it waits; Invalid: none */
+	XLogRecPtr	waiting;		/* how far the stream has come while the worker waits there; Invalid: it doesn't */
+	int64		limit_heartbeat;	/* the number of the last heartbeat from before the limit was set */
 
 	/* What the apply worker has committed */
 	XLogRecPtr	written;		/* in the relay's WAL */
 	TimestampTz committed_at;
 	TimestampTz applied_at;
 	int64		messages;
-	XLogRecPtr	heartbeat;		/* the end of the last one */
+	XLogRecPtr	heartbeat;		/* how far the stream had come at the last one */
 	int64		heartbeat_number;
 	TkApplyError error;
 
@@ -79,13 +80,13 @@ typedef struct TkRelayState
 	bool		survey;			/* ... compare the catalogs before it answers */
 	bool		has_demand;		/* ... look for the rows that pipelines wait for */
 	int64		asked;			/* counts the requests for a heartbeat */
-	int64		answered;		/* after so many of them, a heartbeat was sent that ends after "answer" */
-	XLogRecPtr	answer;
+	int64		answered;		/* after so many of them, the heartbeat with the number "answer" was sent */
+	int64		answer;
 
 	/* What the supervisor knows */
 	TkRelayTrouble trouble;
 	int64		answered_us;	/* when the source has last answered a heartbeat, by tk_now_us() */
-	uint32		accepted_s;		/* when the last heartbeat that the source has accepted was sent, in seconds */
+	uint32		accepted_s;		/* when a heartbeat has last found that the relay has the claim, in seconds */
 	TimestampTz sender_worked_at;	/* when a heartbeat has last found the walsender at work */
 	bool		has_contact;	/* the next three fields are known */
 	int64		clock_offset;	/* the source's clock minus ours */
@@ -119,12 +120,34 @@ typedef struct TkApplied
 	TkAppliedIds ring[TK_APPLIED_RING];
 } TkApplied;
 
+/* See watch.c and tap/heartbeats.c. */
+typedef struct TkHeartbeat
+{
+	int64		number;
+	XLogRecPtr	fence;			/* it is applied when the stream has reached this position */
+	TimestampTz at;				/* by the source's clock */
+	int64		claim;			/* the number in the source's table "heartbeat" */
+} TkHeartbeat;
+
+#define TK_HEARTBEATS_MAX 64
+#define TK_SERVER_NAME_MAX 64
+
+/* The heartbeats that were sent, the oldest one first.  Some may have been applied. */
+typedef struct TkHeartbeats
+{
+	char		server[TK_SERVER_NAME_MAX]; /* whose positions the fences are: see TK_SERVER_NAME */
+	int			count;
+	TkHeartbeat queue[TK_HEARTBEATS_MAX];
+} TkHeartbeats;
+
 typedef struct TkRelayEntry
 {
 	Oid			database;		/* Invalid: the entry is free */
 	Latch	   *supervisor;
+	Latch	   *apply_worker;	/* of the last one that has looked for a heartbeat, or NULL */
 	ConditionVariable changed;
 	TkRelayState state;
+	TkHeartbeats heartbeats;
 	TkApplied	applied;
 } TkRelayEntry;
 
@@ -155,6 +178,9 @@ extern uint32 tk_peek_accepted_time(void);
 			tk_unlock_relay_entry(); \
 		} \
 	} while (0)
+
+/* Hands a heartbeat of this server to the apply worker. */
+extern void tk_queue_heartbeat(TkHeartbeat heartbeat, const char *server);
 
 /* The relay has another stream or definition, so what the supervisor and the apply worker have said is outdated. */
 extern void tk_forget_stream_state(void);

@@ -97,14 +97,13 @@ tk_watch_meeting(void)
 	tk_free_text_rows(look);
 }
 
-/* The heartbeat commits after the position, so the apply worker comes to wait even if the source is idle. */
+/* The slot's creation has flushed the WAL up to the position, so the stream gets there even if the source is idle. */
 static bool
 await_apply_worker(XLogRecPtr position)
 {
 	TkRelayState state;
 
 	tk_set_gate(position);
-	tk_send_heartbeat();
 	while (tk_read_relay_state(&state) && state.passed < position && tk_is_stream_intact())
 	{
 		if (state.waiting >= position)

@@ -53,11 +53,11 @@
 	"SELECT current_user WHERE NOT coalesce((SELECT pg_has_role(nspowner, 'USAGE') FROM pg_namespace " \
 	"WHERE nspname = 'kafka_relay_NAME'), has_database_privilege(current_database(), 'CREATE'))"
 
-/* The objects of each version have the function beat(). */
+/* The objects of each version have the function repeat(). */
 #define FIND_OBJECTS \
 	"SELECT bool_and(has_schema_privilege(pronamespace, 'USAGE') AND has_function_privilege(oid, 'EXECUTE')), " \
 	"current_user, bool_or(proname = 'version') FROM pg_proc WHERE pronamespace = to_regnamespace($1) " \
-	"AND proname IN ('beat', 'version') HAVING bool_or(proname = 'beat')"
+	"AND proname IN ('repeat', 'version') HAVING bool_or(proname = 'repeat')"
 
 #define IS_PREPARED \
 	"SELECT FROM pg_proc WHERE oid = to_regproc('kafka_relay_NAME.claim') AND prosecdef " \

@@ -29,6 +29,20 @@
 	"AND coalesce(sync_state IN ('sync', 'quorum'), " \
 	"current_setting('synchronous_standby_names') ~ '[*]|kafka_relay_NAME'))"
 
+/*
+ * For statements at the source whose $1 and $2 are the relay's patterns: does the relay send this table, or is it about
+ * to?  A partition counts by its root.
+ */
+#define TK_IS_RELAYED(table) \
+	"EXISTS (SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace " \
+	"WHERE c.oid IN (" table ", pg_partition_root(" table ")) AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p' " \
+	"AND n.nspname !~ '^(pg_|kafka_relay_|(kafka|information_schema|repack)$)' " \
+	"AND (EXISTS (SELECT FROM pg_publication_rel r JOIN pg_publication u ON u.oid = r.prpubid " \
+	"WHERE r.prrelid = c.oid AND u.pubname ~ " TK_PUBLICATION_NAMES ") " \
+	"OR NOT c.relispartition AND n.nspname || '.' || c.relname ~* ('^(?:' || $1 || ')$') " \
+	"AND (n.nspname || '.' || c.relname ~* ('^(?:' || $2 || ')$')) IS NOT TRUE " \
+	"AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e')))"
+
 /* The administrator's statements for the event triggers */
 #define TK_ENABLE_TRIGGERS "SELECT kafka_relay_NAME.enable_triggers();"
 #define TK_DROP_TRIGGERS "DROP EVENT TRIGGER IF EXISTS kafka_relay_NAME_ddl; " \

@@ -152,7 +152,7 @@ resume_differences(const TkRelay *relay, Survey *survey)
 	TkTextRows	undescribed;
 
 	(void) tk_read_relay_state(&state);
-	if (survey->postponed == NULL || (state.heartbeat <= survey->position && survey->position <= wal_end))
+	if (survey->postponed == NULL || (state.heartbeat < survey->position && survey->position <= wal_end))
 		return;
 	undescribed = tk_relay_query(FIND_UNDESCRIBED, TK_ARGS(survey->postponed));
 	pfree(survey->postponed);

@@ -45,7 +45,7 @@
 #define FIND_WRITER \
 	"SELECT relation::regclass, coalesce('process ' || pid, 'a prepared transaction') FROM pg_locks " \
 	"WHERE CASE WHEN mode = 'RowExclusiveLock' AND database = (SELECT oid FROM pg_database " \
-	"WHERE datname = current_database()) THEN kafka_relay_NAME.is_wanted(relation) END LIMIT 1"
+	"WHERE datname = current_database()) THEN " TK_IS_RELAYED("relation") " END LIMIT 1"
 
 #define FIND_OBSTACLE \
 	"SELECT concat_ws(': ', state, reason), hint FROM kafka.pipelines " \
@@ -102,7 +102,7 @@ static void
 refuse_open_writers(const TkRelay *relay)
 {
 	TkSource   *source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
-	TkTextRows	writer = tk_ask_source(source, relay, FIND_WRITER, TK_NO_ARGS);
+	TkTextRows	writer = tk_ask_source(source, relay, FIND_WRITER, TK_ARGS(relay->include, relay->exclude));
 
 	tk_close_source(source);
 	if (writer.nrows > 0)

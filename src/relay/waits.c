@@ -2,8 +2,8 @@
  * waits.c
  *	  kafka.wait_for_relay(), the other waits for a relay, and the function behind the view kafka.relays
  *
- * A session asks the supervisor for a heartbeat.  That commits after all that the source had committed at the call, so
- * its arrival shows that the copies have the same, apart from those that are in doubt.
+ * A session asks the supervisor for a heartbeat.  The apply worker commits that after all that the source had committed
+ * at the call, so the copies then have the same, apart from those that are in doubt.
  */
 #include "postgres.h"
 
@@ -126,15 +126,15 @@ ask_for_heartbeat(bool survey)
 	return ticket;
 }
 
-/* A new supervisor counts the requests anew, so it is asked again.  A heartbeat's number may go back at the source. */
+/* A new supervisor counts the requests anew, so it is asked again. */
 static bool
 poll_heartbeat(TkArrival *arrival, const TkRelayState *state, bool survey)
 {
-	if (XLogRecPtrIsInvalid(arrival->position) && (arrival->ticket == 0 || state->asked < arrival->ticket))
+	if (arrival->heartbeat == 0 && (arrival->ticket == 0 || state->asked < arrival->ticket))
 		arrival->ticket = ask_for_heartbeat(survey);
-	else if (XLogRecPtrIsInvalid(arrival->position) && state->answered >= arrival->ticket)
-		arrival->position = state->answer;
-	return !XLogRecPtrIsInvalid(arrival->position) && state->heartbeat > arrival->position;
+	else if (arrival->heartbeat == 0 && state->answered >= arrival->ticket)
+		arrival->heartbeat = state->answer;
+	return arrival->heartbeat != 0 && state->heartbeat_number >= arrival->heartbeat;
 }
 
 static bool

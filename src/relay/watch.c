@@ -2,9 +2,13 @@
  * watch.c
  *	  Heartbeats, and the state of a relay.
  *
- * A heartbeat is a numbered message that the supervisor commits at the source.  Its arrival proves that the relay has
- * all earlier transactions, and it moves the slot of an idle source.  The same statement asks the source whether the
- * slot, the publications and the event triggers are intact.
+ * For a heartbeat the supervisor asks the source for a fence (fence.c), and queues that in shared memory.  The apply
+ * worker commits the heartbeat when the stream has reached the fence (tap/heartbeats.c), and the relay then has all
+ * transactions that were visible when it was sent.  The same query asks whether the slot, the publications and the event
+ * triggers are intact.  It writes nothing.
+ *
+ * Numbers begin at the time of tk_now_us().  So they also grow from one supervisor to the next, and a session can go on
+ * waiting for its number.
  */
 #include "postgres.h"
 
@@ -28,6 +32,7 @@
 #include "registry/registry.h"
 #include "relay/claim.h"
 #include "relay/entry.h"
+#include "relay/fence.h"
 #include "relay/releases.h"
 #include "relay/source.h"
 #include "relay/trouble.h"
@@ -49,8 +54,12 @@
 	"WHERE name <> '' AND to_jsonb(s) -> 'failover' = 'true' AND (p.active AND p.restart_lsn >= $2) IS NOT TRUE " \
 	"ORDER BY 2 LIMIT 1"
 
+/* Gives a time as a TimestampTz. */
+#define AS_TIMESTAMP(time) "(extract(epoch FROM " time " - '2000-01-01 UTC') * 1000000)::bigint"
+
 #define SEND_HEARTBEAT \
-	"SELECT kafka_relay_NAME.beat($1), (extract(epoch FROM clock_timestamp() - '2000-01-01 UTC') * 1000000)::bigint, " \
+	"SELECT (SELECT max(number) FROM kafka_relay_NAME.heartbeat WHERE relay = $1), " TK_SERVER_NAME ", " \
+	AS_TIMESTAMP("now()") ", " AS_TIMESTAMP("clock_timestamp()") ", " \
 	"pg_current_wal_lsn(), s.wal_status <> 'lost' AND to_jsonb(s) ->> 'invalidation_reason' IS NULL, s.active_pid, " \
 	"coalesce(pg_current_wal_lsn() - s.restart_lsn, -1), coalesce(s.safe_wal_size, -1), " TK_HAS_PUBLICATIONS ", " \
 	"current_setting('synchronous_standby_names') ~ '[*]', t.present = 2, t.disabled, " \
@@ -59,7 +68,8 @@
 	"AND coalesce(wait_event_type, '') NOT IN ('Client', 'Activity')), " \
 	"EXISTS (SELECT FROM kafka_relay_NAME.heartbeat WHERE relay <> $1), s.confirmed_flush_lsn, " \
 	"CASE WHEN s.safe_wal_size IS NULL THEN 0 ELSE greatest(1, pg_size_bytes(current_setting('wal_keep_size')), " \
-	"pg_size_bytes(current_setting('max_slot_wal_keep_size'))) END " \
+	"pg_size_bytes(current_setting('max_slot_wal_keep_size'))) END, " \
+	"set_config('application_name', $3, false), " TK_FENCE_COLUMNS " " \
 	"FROM (SELECT count(*), min(evtname) FILTER (WHERE evtenabled <> 'A') FROM pg_event_trigger " \
 	"WHERE evtname IN ('kafka_relay_NAME_ddl', 'kafka_relay_NAME_sql')) t (present, disabled) " \
 	"LEFT JOIN pg_replication_slots s ON s.slot_name = 'kafka_relay_NAME' AND s.database = current_database() " \
@@ -68,9 +78,9 @@
 /* The columns of that statement */
 enum
 {
-	NUMBER, CLOCK, POSITION, HAS_SLOT, SLOT_USER, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS, MAY_BE_SYNC,
+	CLAIM, SERVER, BEGUN_AT, CLOCK, POSITION, HAS_SLOT, SLOT_USER, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS, MAY_BE_SYNC,
 	HAS_TRIGGERS, DISABLED_TRIGGER, ARE_TRIGGERS_OFF, AWAITED_STANDBY, IS_STANDBY_ACTIVE, SENDER_WORKS, IS_REPLACED,
-	CONFIRMED, WAL_LIMIT
+	CONFIRMED, WAL_LIMIT, APPLICATION, FENCE
 };
 
 TkSource   *tk_control = NULL;
@@ -78,6 +88,9 @@ TkSource   *tk_control = NULL;
 static const TkRelay *watched = NULL;
 static MemoryContext heartbeat_context = NULL;
 static int64 heartbeat_due_us = 0;
+static int64 last_heartbeat = 0;
+static TkFence fence;
+static char fenced_server[TK_SERVER_NAME_MAX];
 static bool is_intact = false;
 static bool has_objects = false;
 static bool has_triggers = false;
@@ -89,8 +102,9 @@ static TkRelayTrouble lost_right;
 static TkRelayTrouble held_slot;
 static bool lacks_replication = false;	/* that is the lost right */
 
-/* The source's positions at the last two heartbeats that were due, the older one first */
+/* Two positions of the source that are at least TK_HEARTBEAT_MS apart, the older one first */
 static XLogRecPtr earlier_positions[2];
+static int64 position_due_us = 0;
 
 void
 tk_begin_watch(const TkRelay *relay)
@@ -98,11 +112,22 @@ tk_begin_watch(const TkRelay *relay)
 	tk_relay_commit();
 	watched = relay;
 	heartbeat_context = AllocSetContextCreate(CurrentMemoryContext, "relay heartbeat", ALLOCSET_DEFAULT_SIZES);
-	heartbeat_due_us = 0;
+	heartbeat_due_us = position_due_us = 0;
+	last_heartbeat = Max(last_heartbeat, tk_now_us());
 	awaited[0] = failed_update[0] = lost_right.reason[0] = held_slot.reason[0] = '\0';
 	lacks_replication = false;
 	earlier_positions[0] = earlier_positions[1] = InvalidXLogRecPtr;
 	tk_control = tk_connect_source(relay->conninfo, relay->login, false, tk_serve_others);
+	if (tk_bool_at(tk_source_query(tk_control, "SELECT pg_is_in_recovery()", TK_NO_ARGS), 0, 0))
+		ereport(ERROR,
+				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+				 errmsg("the source is a standby, and so is read-only")));
+}
+
+int64
+tk_last_heartbeat(void)
+{
+	return last_heartbeat;
 }
 
 void
@@ -136,14 +161,28 @@ tk_show_held_slot(const char *reason, TkDiagnosis diagnosis)
 	held_slot = tk_make_relay_trouble(watched->name, NULL, reason, diagnosis);
 }
 
+/*
+ * Returns the reason, the hint and the kind of one right that the relay lacks on this table, or no row.  NULL stands for
+ * all published tables, and for the right to replicate.  See receiver/rights.sql.
+ */
+static TkTextRows
+find_missing_right(const char *source_oid)
+{
+	const char *query = tk_text_at(tk_relay_query("SELECT kafka.relay_ask_for_rights()", TK_NO_ARGS), 0, 0);
+	TkTextRows	facts = tk_source_query(tk_control, query, TK_ARGS(watched->prefix, source_oid));
+
+	if (facts.nrows == 0)
+		return facts;
+	return tk_relay_query("SELECT *, $1::jsonb ->> 'lacks' FROM kafka.relay_explain_missing_right($1::jsonb)",
+						  TK_ARGS(tk_text_at(facts, 0, 0)));
+}
+
 void
 tk_check_rights(void)
 {
-	TkTextRows	lost = tk_ask_source(tk_control, watched, "SELECT * FROM kafka_relay_NAME.find_lost_right() "
-									 "WHERE reason IS NOT NULL", TK_NO_ARGS);
+	TkTextRows	lost = find_missing_right(NULL);
 
-	lacks_replication = lost.nrows > 0 &&
-		tk_ask_source(tk_control, watched, "SELECT WHERE NOT kafka_relay_NAME.may_replicate()", TK_NO_ARGS).nrows > 0;
+	lacks_replication = lost.nrows > 0 && strcmp(tk_text_at(lost, 0, 2), "replication") == 0;
 	tk_copy_text(lost_right.reason, sizeof(lost_right.reason), lost.nrows > 0 ? tk_text_at(lost, 0, 0) : "");
 	tk_copy_text(lost_right.hint, sizeof(lost_right.hint), lost.nrows > 0 ? tk_text_at(lost, 0, 1) : "");
 }
@@ -151,10 +190,9 @@ tk_check_rights(void)
 const char *
 tk_propose_read_right(const char *source_oid)
 {
-	TkTextRows	missing = tk_ask_source(tk_control, watched, "SELECT hint FROM kafka_relay_NAME.find_missing_right("
-										"ARRAY[$1::oid])", TK_ARGS(source_oid));
+	TkTextRows	missing = find_missing_right(source_oid);
 
-	return missing.nrows > 0 ? tk_text_at(missing, 0, 0) :
+	return missing.nrows > 0 ? tk_text_at(missing, 0, 1) :
 		tk_propose_grants(watched, "the table's owner and to the relay's role");
 }
 
@@ -236,7 +274,7 @@ show_break(TkTextRows answer, const TkRelayState *state)
 							TK_BECAUSE(SOURCE_SLOT_GONE));
 	else if (tk_bool_at(answer, 0, IS_REPLACED) && watched->awaits_heirs)
 		tk_show_relay_state(watched, "failed", "another relay of this name has the slot", TK_BECAUSE(SLOT_ADOPTED));
-	else if (tk_text_at(answer, 0, NUMBER) == NULL)
+	else if (tk_text_at(answer, 0, CLAIM) == NULL)
 		tk_show_relay_state(watched, "failed", "its objects at the source belong to another relay, or to none",
 							tk_bool_at(answer, 0, IS_REPLACED) ? TK_BECAUSE(OBJECTS_REPLACED) :
 							TK_BECAUSE(OBJECTS_MISSING));
@@ -333,7 +371,7 @@ show_hindrance(TkTextRows answer, const TkRelayState *state)
 static void
 judge_answer(TkTextRows answer, const TkRelayState *state)
 {
-	has_objects = tk_text_at(answer, 0, NUMBER) != NULL && tk_bool_at(answer, 0, HAS_PUBLICATIONS) && watched->attached;
+	has_objects = tk_text_at(answer, 0, CLAIM) != NULL && tk_bool_at(answer, 0, HAS_PUBLICATIONS) && watched->attached;
 	has_triggers = !tk_uses_event_triggers(watched) ||
 		(tk_bool_at(answer, 0, HAS_TRIGGERS) && tk_text_at(answer, 0, DISABLED_TRIGGER) == NULL &&
 		 !tk_bool_at(answer, 0, ARE_TRIGGERS_OFF));
@@ -344,10 +382,27 @@ judge_answer(TkTextRows answer, const TkRelayState *state)
 }
 
 static TkTextRows
-beat(void)
+ask_for_state(void)
 {
 	return tk_ask_source(tk_control, watched, SEND_HEARTBEAT,
-						 TK_ARGS(watched->id, psprintf(TK_LSN, LSN_FORMAT_ARGS(earlier_positions[0]))));
+						 TK_ARGS(watched->id, psprintf(TK_LSN, LSN_FORMAT_ARGS(earlier_positions[0])),
+								 tk_make_sign_of_life(watched)));
+}
+
+/* A session that asks for a heartbeat may have emitted a logical message, which ends no transaction. */
+static void
+queue_heartbeat(TkTextRows answer, bool is_asked)
+{
+	const char *server = tk_text_at(answer, 0, SERVER);
+	TkHeartbeat heartbeat = {.number = last_heartbeat,.at = tk_int_at(answer, 0, BEGUN_AT)};
+
+	if (strcmp(server, fenced_server) != 0)
+		memset(&fence, 0, sizeof(fence));
+	strlcpy(fenced_server, server, sizeof(fenced_server));
+	tk_move_fence(&fence, tk_control, answer, FENCE, is_asked);
+	heartbeat.fence = fence.position;
+	heartbeat.claim = tk_int_at(answer, 0, CLAIM);
+	tk_queue_heartbeat(heartbeat, server);
 }
 
 /*
@@ -366,25 +421,29 @@ tk_send_heartbeat(void)
 	int64		offset;
 
 	(void) tk_read_relay_state(&state);
-	answer = beat();
+	last_heartbeat++;
+	answer = ask_for_state();
 	if (tk_bool_at(answer, 0, IS_REPLACED))
 	{
 		tk_ask_for_claim(tk_control, watched, tk_serve_others);
 		asked_at = GetCurrentTimestamp();
-		answer = beat();
+		answer = ask_for_state();
 	}
-	if (tk_now_us() >= heartbeat_due_us)
+	if (tk_now_us() >= position_due_us)
 	{
+		position_due_us = tk_deadline_in(TK_HEARTBEAT_MS);
 		earlier_positions[0] = earlier_positions[1];
 		earlier_positions[1] = tk_parse_lsn(tk_text_at(answer, 0, POSITION));
 	}
 	offset = tk_int_at(answer, 0, CLOCK) - (asked_at + GetCurrentTimestamp()) / 2;
 	heartbeat_due_us = tk_deadline_in(TK_HEARTBEAT_MS);
 	judge_answer(answer, &state);
+	if (has_objects)
+		queue_heartbeat(answer, state.asked != state.answered && is_intact);
 
 	entry = tk_lock_relay_entry();
 	entry->state.answered_us = tk_now_us();
-	if (tk_text_at(answer, 0, NUMBER) != NULL)
+	if (tk_text_at(answer, 0, CLAIM) != NULL)
 		entry->state.accepted_s = (uint32) (asked_us / USECS_PER_SEC);
 	if (tk_bool_at(answer, 0, SENDER_WORKS))
 		entry->state.sender_worked_at = asked_at;
@@ -398,7 +457,7 @@ tk_send_heartbeat(void)
 	if (is_intact && !state.survey && state.asked != state.answered)
 	{
 		entry->state.answered = state.asked;
-		entry->state.answer = tk_parse_lsn(tk_text_at(answer, 0, POSITION));
+		entry->state.answer = last_heartbeat;
 	}
 	tk_unlock_relay_entry();
 	MemoryContextSwitchTo(caller);

@@ -26,6 +26,12 @@ extern void tk_keep_watch(void);
 extern void tk_send_heartbeat(void);
 
 /*
+ * Returns the number of the last heartbeat that was sent.  Once the apply worker has applied a heartbeat with this number
+ * or a greater one, the stream has passed all that the source's snapshots from before the sending have seen.
+ */
+extern int64 tk_last_heartbeat(void);
+
+/*
  * Has the last heartbeat found that the stream can flow?  That the source has this relay's functions and publications?
  * That the event triggers work, if the relay has any?
  */

@@ -12,8 +12,8 @@ CREATE FUNCTION kafka.relay_review(copy regclass) RETURNS void
 AS 'MODULE_PATHNAME', 'tk_relay_review' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_review(regclass) IS 'internal: brings the warnings about a copy up to date';
 
-CREATE FUNCTION kafka.relay_note(heartbeat bigint) RETURNS void AS 'MODULE_PATHNAME', 'tk_relay_note' LANGUAGE C STRICT;
-COMMENT ON FUNCTION kafka.relay_note(bigint) IS 'internal: tells the supervisor of a message';
+CREATE FUNCTION kafka.relay_note() RETURNS void AS 'MODULE_PATHNAME', 'tk_relay_note' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.relay_note() IS 'internal: tells the supervisor of a message';
 
 CREATE FUNCTION kafka.relay_list_hidden(copy regclass) RETURNS text[]
 AS 'MODULE_PATHNAME', 'tk_relay_list_hidden' LANGUAGE C STRICT;

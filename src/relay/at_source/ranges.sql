@@ -505,7 +505,9 @@ BEGIN
 		END IF;
 	END IF;
 	RETURN jsonb_strip_nulls(jsonb_build_object('key', CASE WHEN reader IS NOT NULL THEN key END, 'reader', reader,
-		'server', kafka_relay_NAME.name_server(), 'index_files', files, 'unsound', reason, 'hint', hint,
+		'server', (SELECT concat(extract(epoch FROM pg_postmaster_start_time()), ' ', oid) FROM pg_database
+			WHERE datname = current_database()),
+		'index_files', files, 'unsound', reason, 'hint', hint,
 		'horizon', pg_current_xact_id(), 'encoding', getdatabaseencoding(), 'has_bounds', true, 'has_values', true,
 		'obstacle', obstacle, 'has_ages', nullif(is_heap, false),
 		'file', CASE WHEN (kafka_relay_NAME.find_membership(relid)).kind = 'all' AND is_heap

@@ -1,5 +1,5 @@
 -- rights.sql
---	  What a relay may do that doesn't log in as the administrator, and which rights a relay has lost.
+--	  What a relay may do that doesn't log in as the administrator.
 --
 -- The relay's role owns nothing here.  It gets SELECT on each table when that is published, and it may call the
 -- functions that the last block names.  These run with the administrator's rights.  They take no SQL and no patterns,
@@ -54,67 +54,16 @@ LANGUAGE sql STABLE AS $$
 	FROM kafka_relay_NAME.find_publisher() publisher
 $$;
 
--- Not every administrator can give BYPASSRLS.  Policies don't apply to the owner's members, unless they are forced.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.propose_bypass(owner oid, is_forced boolean) RETURNS text
-LANGUAGE sql STABLE AS $$
-	SELECT format('At the source, run ALTER ROLE %I BYPASSRLS, or if the provider refuses that, %s.', current_user, CASE
-		WHEN is_forced
-		THEN format('leave the table out: on the relay, CALL kafka.alter_relay(%L, exclude => ''<pattern>'')', relay)
-		WHEN pg_has_role(owner, current_user, 'MEMBER') OR kafka_relay_NAME.would_lock_out(owner, current_user)
-		THEN format('let the relay log in as %I: on the relay, CALL kafka.alter_relay(%L, source => '
-			'''<connection string>'')', kafka_relay_NAME.find_publisher(), relay)
-		ELSE 'give the role all rights of the table''s owner by ' || kafka_relay_NAME.compose_grant(owner, current_user)
-		END)
-	FROM substr('kafka_relay_NAME', length('kafka_relay_') + 1) relay
-$$;
-
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.list_published() RETURNS SETOF oid LANGUAGE sql STABLE AS $$
 	SELECT r.prrelid FROM pg_publication p JOIN pg_publication_rel r ON r.prpubid = p.oid
 	WHERE p.pubname ~ '^kafka_relay_NAME_(all|inserts)[0-7]$'
 		AND r.prrelid IS DISTINCT FROM to_regclass('kafka_relay_NAME.message')
 $$;
 
--- Returns one right that the relay lacks on one of these tables, or no row.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_missing_right(tables oid[], OUT reason text, OUT hint text)
-RETURNS SETOF record LANGUAGE sql STABLE AS $$
-	SELECT format(r.reason, c.oid::regclass, current_user, publisher), r.hint
-	FROM kafka_relay_NAME.find_publisher() publisher, pg_class c, LATERAL (
-		SELECT 'role %3$I may no longer publish table %1$s',
-			kafka_relay_NAME.propose_publishing(c.relowner, c.relnamespace)
-		WHERE NOT pg_has_role(publisher, c.relowner, 'USAGE')
-			OR NOT has_schema_privilege(publisher, c.relnamespace, 'USAGE')
-		UNION ALL
-		SELECT 'role %2$I may not use the schema of table %1$s',
-			format('At the source, run GRANT USAGE ON SCHEMA %s TO %I.', c.relnamespace::regnamespace, current_user)
-		WHERE NOT has_schema_privilege(c.relnamespace, 'USAGE')
-		UNION ALL
-		SELECT 'role %2$I may not read table %1$s',
-			format('At the source, run GRANT SELECT ON %s TO %I.', c.oid::regclass, current_user)
-		WHERE c.relkind = 'r' AND NOT has_table_privilege(c.oid, 'SELECT')
-		UNION ALL
-		SELECT 'row-level security hides rows of table %s from role %I',
-			kafka_relay_NAME.propose_bypass(c.relowner, c.relforcerowsecurity)
-		WHERE c.relkind = 'r' AND c.relrowsecurity AND row_security_active(c.oid)) r (reason, hint)
-	WHERE c.oid IN (SELECT unnest(tables))
-	LIMIT 1
-$$;
+DROP FUNCTION IF EXISTS kafka_relay_NAME.find_lost_right, kafka_relay_NAME.find_missing_right,
+	kafka_relay_NAME.may_replicate, kafka_relay_NAME.propose_bypass;
 
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.may_replicate() RETURNS boolean LANGUAGE sql STABLE AS $$
-	SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = session_user AND (rolreplication OR rolsuper)
-		OR rolname = 'rds_replication' AND pg_has_role(oid, 'MEMBER'))
-$$;
-
--- The stream goes on without these rights.  But the next migration, comparison or connection needs them.
-CREATE OR REPLACE FUNCTION kafka_relay_NAME.find_lost_right(OUT reason text, OUT hint text) LANGUAGE sql STABLE AS $$
-	SELECT format('role %I may not replicate at the source', current_user), format(
-		'At the source, run ALTER ROLE %1$I REPLICATION, or at Amazon GRANT rds_replication TO %1$I.', current_user)
-	WHERE NOT kafka_relay_NAME.may_replicate()
-	UNION ALL
-	SELECT * FROM kafka_relay_NAME.find_missing_right(ARRAY(SELECT kafka_relay_NAME.list_published()))
-	LIMIT 1
-$$;
-
--- If a grant fails, find_lost_right() says so.
+-- If a grant fails, the relay notices that the right is missing (../receiver/rights.sql).
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.let_read(relid oid) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
 	reader oid := kafka_relay_NAME.reader();
@@ -229,7 +178,7 @@ BEGIN
 		'ALTER FUNCTION kafka_relay_NAME.matches OWNER TO %1$s', administrator);
 	FOR entry IN
 		SELECT oid FROM pg_proc WHERE pronamespace = 'kafka_relay_NAME'::regnamespace
-			AND proname IN ('adopt', 'beat', 'claim', 'keep_notes', 'lend_reader', 'release', 'repeat',
+			AND proname IN ('adopt', 'claim', 'keep_notes', 'lend_reader', 'release', 'repeat',
 				'unpublish_unmatched')
 	LOOP
 		EXECUTE format('ALTER FUNCTION %1$s OWNER TO %2$s; ALTER FUNCTION %1$s SECURITY DEFINER; '

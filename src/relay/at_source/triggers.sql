@@ -182,8 +182,8 @@ BEGIN
 	END LOOP;
 END $$;
 
--- If somebody renames a publication or takes operations from it, a message might be left out too.  But a gap in the
--- numbers of the heartbeats arrives in any case, and has all tables compared.
+-- If somebody renames a publication or takes operations from it, a message might be left out too.  But each
+-- heartbeat reads this number, and a higher one has all tables compared.
 CREATE OR REPLACE FUNCTION kafka_relay_NAME.follow_operations() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
 	IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() WHERE object_type = 'publication')

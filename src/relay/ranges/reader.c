@@ -134,7 +134,7 @@ require_server(const TkRelay *relay, const char *server)
 void
 tk_prove_server(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	named = tk_ask_source(source, relay, "SELECT kafka_relay_NAME.name_server()", TK_NO_ARGS);
+	TkTextRows	named = tk_source_query(source, TK_NAME_SERVER, TK_NO_ARGS);
 
 	require_server(relay, tk_text_at(named, 0, 0));
 }
@@ -234,24 +234,17 @@ tk_postpone_read(const TkRead *read)
 					  code == ERRCODE_UNDEFINED_FUNCTION);
 }
 
-/*
- * Commits a heartbeat at the source, and waits until the apply worker has applied it.  The heartbeats' numbers can go
- * back at the source, so the position is checked too.  The source's insert position alone would do, but on Aurora it
- * need not be a position of the stream.
- */
+/* Sends a heartbeat, and waits until the apply worker has applied it. */
 bool
 tk_await_stream(const TkRelay *relay)
 {
-	TkTextRows	sent = tk_ask_source(tk_control, relay, "SELECT kafka_relay_NAME.beat($1), pg_current_wal_lsn()",
-									 TK_ARGS(relay->id));
-	int64		number = tk_int_at(sent, 0, 0);
-	XLogRecPtr	position = tk_parse_lsn(tk_text_at(sent, 0, 1));
 	int64		deadline = tk_deadline_in(STREAM_PATIENCE_MS);
+	int64		number;
 	TkRelayState state;
 
-	if (number == 0)
-		return false;
-	while (tk_read_relay_state(&state) && (state.heartbeat <= position || state.heartbeat_number < number))
+	tk_send_heartbeat();
+	number = tk_last_heartbeat();
+	while (tk_read_relay_state(&state) && state.heartbeat_number < number)
 	{
 		if (!tk_is_stream_intact() || tk_ms_until(deadline) == 0)
 			return false;

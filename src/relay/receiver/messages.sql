@@ -4,29 +4,46 @@
 -- A message comes from another server, and is data.  So the functions of this folder quote each name and value, look up
 -- each type, and evaluate no expression of the source.
 
--- Stores the history in which the tap has proved the stream (tap/history.c).  A gap in the numbers shows the one loss that
--- positions can't: the source was restored from a copy of its disk, and has written as much WAL again.
--- The numbers begin anew if alter_relay() has put their row back.
+-- Stores a heartbeat, and notices that the stream may lack transactions.  The fields are:
+--
+--   number      the supervisor's (../watch.c)
+--   at, server  the source's time and name
+--   claim       the number in the source's table "heartbeat", which an event trigger raises if a publication is altered
+--   position, witness, quiet_from   see ../tap/witness.c
+--   proven      the history in which the tap has proved the stream (../tap/history.c)
+--
+-- Until version 2.0 a heartbeat was a message of the source, and the slot may still have some.  These have "at",
+-- "server", "history", and as "heartbeat" the table's number, which each of them has raised by one.  That number begins
+-- anew if alter_relay() has put the table's row back.
+--
+-- A relay that is getting a new slot has left the table of messages, and has reset kafka.relay.heartbeat (../attach.c).
 CREATE FUNCTION kafka.relay_follow_heartbeat(received jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	earlier jsonb := (SELECT heartbeat FROM kafka.relay);
-	present jsonb := received || jsonb_build_object('proven', current_setting('kafka_relay.history', true));
+	proven text := current_setting('kafka_relay.history', true);
+	present jsonb := jsonb_build_object('history', proven) || received || jsonb_build_object('proven', proven);
 	why text := CASE
+		WHEN (present ->> 'claim')::bigint > coalesce(earlier ->> 'claim', earlier ->> 'heartbeat')::bigint
+			THEN 'one of its publications at the source was altered'
 		WHEN (present ->> 'heartbeat')::bigint NOT IN (1, (earlier ->> 'heartbeat')::bigint + 1)
 			THEN 'heartbeats are missing, so the relay has missed transactions'
 		WHEN earlier ->> 'proven' IS NULL AND present -> 'history' <> earlier -> 'history'
 			THEN 'the source has failed over or was upgraded' END;
 BEGIN
+	IF NOT EXISTS (SELECT FROM kafka.relay JOIN pg_subscription_rel
+		ON srrelid = to_regclass(format('%I.message', 'kafka_relay_' || name)))
+	THEN
+		RETURN;
+	END IF;
 	PERFORM kafka.relay_follow_store();
-	UPDATE kafka.relay SET heartbeat = present;
+	UPDATE kafka.relay SET heartbeat = present WHERE heartbeat IS NOT DISTINCT FROM earlier;
 	IF why IS NOT NULL THEN
 		RAISE WARNING 'relay "%" compares all tables with the source, because %', (SELECT name FROM kafka.relay), why;
 		PERFORM kafka.relay_doubt(NULL, why, has_lost => true);
 	END IF;
-	PERFORM kafka.relay_note((present ->> 'heartbeat')::bigint);
 END $$;
-COMMENT ON FUNCTION kafka.relay_follow_heartbeat(jsonb) IS 'internal: notices lost transactions';
+COMMENT ON FUNCTION kafka.relay_follow_heartbeat(jsonb) IS 'internal: stores a heartbeat';
 
 -- The settings are those with which the source has printed constants.
 CREATE FUNCTION kafka.relay_follow(message jsonb) RETURNS void LANGUAGE plpgsql
@@ -90,7 +107,7 @@ BEGIN
 				WHERE source_oid = ANY (ARRAY(
 					SELECT jsonb_array_elements_text(nullif(message -> 'dropped_types', 'null'))::oid))));
 	END IF;
-	PERFORM kafka.relay_note(0);
+	PERFORM kafka.relay_note();
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow(jsonb) IS 'internal: acts on a message of the source';
 

@@ -4,10 +4,14 @@
  *
  * The worker applies one transaction after the other, in the order of their commits at the source.  So while it waits
  * before the first one that commits after some position, the copies have exactly the transactions before that position,
- * and the worker has no lock on them.
+ * and the worker has no lock on them.  On an idle source it suffices that the stream has reached the position.
+ *
+ * A heartbeat may alter copies, so none is applied while the worker counts as waiting.  Only those pass a closed gate
+ * that were sent before it was set, and whose fence isn't after it.
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
 #include "postmaster/interrupt.h"
 #include "utils/guc.h"
 #include "utils/wait_event.h"
@@ -17,6 +21,7 @@
 #include "options/permit.h"
 #include "relay/entry.h"
 #include "relay/tap/apply_limit.h"
+#include "relay/tap/upstream.h"
 
 /* The worker answers the source after each wait, well within the least wal_sender_timeout. */
 #define WAIT_MS 250
@@ -70,6 +75,43 @@ tk_pass_gate(XLogRecPtr commit)
 	return passes;
 }
 
+static bool
+may_pass_gate(const TkHeartbeat *heartbeat, const TkRelayState *state)
+{
+	return state->limit == TK_GATE_OPEN || (XLogRecPtrIsInvalid(state->waiting) && heartbeat->fence <= state->limit &&
+											heartbeat->number <= state->limit_heartbeat);
+}
+
+/* The supervisor's connection may have reached a clone of the source, whose positions mean nothing in this stream. */
+bool
+tk_find_due_heartbeat(XLogRecPtr reached, TkHeartbeat *due)
+{
+	TkRelayEntry *entry = tk_lock_relay_entry();
+	bool		is_found = false;
+
+	if (entry == NULL)
+		return false;
+	entry->apply_worker = MyLatch;
+	for (int i = 0; i < entry->heartbeats.count && entry->heartbeats.queue[i].fence <= reached; i++)
+	{
+		const TkHeartbeat *heartbeat = &entry->heartbeats.queue[i];
+
+		if (heartbeat->number > entry->state.heartbeat_number && may_pass_gate(heartbeat, &entry->state) &&
+			strcmp(entry->heartbeats.server, tk_streaming_server) == 0)
+		{
+			*due = *heartbeat;
+			is_found = true;
+		}
+	}
+	if (!is_found && reached >= entry->state.limit && XLogRecPtrIsInvalid(entry->state.waiting))
+	{
+		entry->state.waiting = reached;
+		SetLatch(entry->supervisor);
+	}
+	tk_unlock_relay_entry();
+	return is_found;
+}
+
 void
 tk_set_gate(XLogRecPtr limit)
 {
@@ -77,7 +119,11 @@ tk_set_gate(XLogRecPtr limit)
 
 	if (entry == NULL)
 		return;
+	if (entry->apply_worker != NULL)
+		SetLatch(entry->apply_worker);
 	entry->state.limit = limit;
+	entry->state.limit_heartbeat = entry->heartbeats.count > 0 ?
+		entry->heartbeats.queue[entry->heartbeats.count - 1].number : 0;
 	entry->state.waiting = InvalidXLogRecPtr;	/* a worker that still waits says so again */
 	tk_unlock_relay_entry();
 	ConditionVariableBroadcast(&entry->changed);

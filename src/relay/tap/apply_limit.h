@@ -9,6 +9,8 @@
 
 #include "access/xlogdefs.h"
 
+#include "relay/entry.h"
+
 /* Where the transaction that the worker applies commits at the source */
 extern XLogRecPtr tk_streamed_commit;
 
@@ -20,5 +22,11 @@ extern void tk_await_mode(void);
 
 /* For the apply worker.  Returns false after a short wait, if the transaction with this commit may not begin yet. */
 extern bool tk_pass_gate(XLogRecPtr commit);
+
+/*
+ * For the apply worker between two transactions, when the stream has reached this position: finds the newest heartbeat
+ * that it may apply.  If there is none, and the position is at the gate, the worker counts as waiting there.
+ */
+extern bool tk_find_due_heartbeat(XLogRecPtr reached, TkHeartbeat *due);
 
 #endif							/* TK_RELAY_TAP_APPLY_LIMIT_H */

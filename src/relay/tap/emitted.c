@@ -21,6 +21,7 @@
 #include "base/invalidation.h"
 #include "own_catalog/members.h"
 #include "pipelines/definitions.h"
+#include "relay/fence.h"
 #include "relay/tap/emitted.h"
 #include "relay/tap/encoding.h"
 #include "relay/tap/streamed.h"
@@ -29,9 +30,6 @@
 
 /* The options are also read at this interval, because dropping or restoring a pipeline sends no invalidation. */
 #define OPTIONS_MS 2000
-
-/* In the flags of pgoutput's Message */
-#define TRANSACTIONAL 1
 
 static text * pattern = NULL;	/* of all pipelines together; NULL: none has the option */
 static Oid	pipeline_table = InvalidOid;
@@ -94,7 +92,7 @@ tk_follow_message_options(void)
 void
 tk_pass_emitted_message(StringInfo body)
 {
-	TkLogicalMessage message = {.transactional = (pq_getmsgbyte(body) & TRANSACTIONAL) != 0};
+	TkLogicalMessage message = {.transactional = (pq_getmsgbyte(body) & TK_TRANSACTIONAL) != 0};
 	Size		prefix_len;
 
 	(void) pq_getmsgint64(body);	/* the position */
@@ -108,7 +106,8 @@ tk_pass_emitted_message(StringInfo body)
 		prefix_len = tk_clip_source_string(message.prefix, TK_KEPT_PREFIX_MAX);
 	}
 	message.prefix = tk_convert_leniently(message.prefix, (int) prefix_len);
-	if (tk_resembles_passed_rows(&message) || !tk_admit_message(pattern, &message))
+	if (tk_resembles_passed_rows(&message) || strcmp(message.prefix, TK_FENCE_PREFIX) == 0 ||
+		!tk_admit_message(pattern, &message))
 		return;
 	tk_join_transaction();
 	tk_write_passed_message(&message);

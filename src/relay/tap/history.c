@@ -9,6 +9,8 @@
  * A position means something only in a history: a system identifier and a timeline.  Each heartbeat stores the history
  * of its stream, as "proven".  After a failover the new timeline must have branched off after the relay's position.
  * A relay of version 1.4 has confirmed more than it has stored, so the proof begins with the first such heartbeat.
+ *
+ * witness.c finds the one loss that positions and timelines don't show.
  */
 #include "postgres.h"
 
@@ -31,6 +33,7 @@
 #include "relay/tap/confirmation.h"
 #include "relay/tap/history.h"
 #include "relay/tap/upstream.h"
+#include "relay/tap/witness.h"
 #include "relay/trouble.h"
 
 /* A confirmation costs a flush of the relay's WAL, and maybe a transaction id. */
@@ -66,13 +69,14 @@ find_fork(void *arg)
 	return true;
 }
 
-/* Without a number the next heartbeat shows no gap, and causes no second comparison. */
-static void
-doubt_all_copies(const char *why)
+/* Without the last heartbeat's numbers and its witness, the same loss causes no second comparison. */
+void
+tk_doubt_all_copies(const char *why)
 {
 	ereport(WARNING,
 			(errmsg("relay \"%s\" compares all tables with the source, because %s", tk_tapped_relay->name, why)));
-	(void) tk_relay_query("UPDATE kafka.relay SET heartbeat = heartbeat - 'heartbeat'", TK_NO_ARGS);
+	(void) tk_relay_query("UPDATE kafka.relay SET heartbeat = heartbeat - '{heartbeat, claim, position}'::text[]",
+						  TK_NO_ARGS);
 	(void) tk_relay_query("SELECT kafka.relay_doubt(NULL, $1, has_lost => true)", TK_ARGS(why));
 }
 
@@ -83,7 +87,7 @@ doubt_all_copies(const char *why)
 pg_noreturn static void
 go_back_to(XLogRecPtr position)
 {
-	doubt_all_copies("a failover of the source has taken back transactions");
+	tk_doubt_all_copies("a failover of the source has taken back transactions");
 	tk_forget_later_positions(tk_tapped_relay, position);
 	(void) tk_relay_query(psprintf("SELECT pg_replication_origin_session_reset(); "
 								   "SELECT pg_replication_origin_advance('pg_%u', '" TK_LSN "')",
@@ -98,7 +102,7 @@ go_back_to(XLogRecPtr position)
 pg_noreturn static void
 refuse_shorter_wal(void)
 {
-	doubt_all_copies("the source was restored");
+	tk_doubt_all_copies("the source was restored");
 	tk_relay_commit();
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -107,7 +111,7 @@ refuse_shorter_wal(void)
 }
 
 /* Without a slot the stream fails to start, and the supervisor says why. */
-void
+XLogRecPtr
 tk_prove_history(WalReceiverConn *conn)
 {
 	TkTextRows	slot = tk_ask_walsender(conn, tk_fill_in_prefix(tk_tapped_relay, FIND_SLOT), 1);
@@ -121,7 +125,7 @@ tk_prove_history(WalReceiverConn *conn)
 	history = psprintf("%s.%s", tk_text_at(present, 0, 0), fork.present);
 	slot_position = tk_parse_lsn(tk_text_at(slot, 0, 0));
 	if (slot.nrows == 0)
-		return;
+		return position;
 	if (stored.nrows > 0 && strcmp(tk_text_at(stored, 0, 0), tk_text_at(present, 0, 0)) != 0)
 		gap = "the source was upgraded, or is another cluster";
 	else if (stored.nrows > 0 && strcmp(fork.stored, fork.present) != 0)
@@ -138,6 +142,7 @@ tk_prove_history(WalReceiverConn *conn)
 		tk_refuse_if_restored(tk_tapped_relay);
 		gap = "the relay's slot has passed transactions that the relay lacks";
 	}
+	return tk_plan_replay(slot_position, position, gap == NULL);
 }
 
 /*
@@ -157,7 +162,7 @@ void
 tk_adopt_history(void)
 {
 	if (gap != NULL)
-		doubt_all_copies(gap);
+		tk_doubt_all_copies(gap);
 	(void) tk_relay_query("UPDATE kafka.relay SET heartbeat = heartbeat || jsonb_build_object('proven', $1) "
 						  "WHERE heartbeat ->> 'proven' <> $1", TK_ARGS(history));
 	if (slot_position > replorigin_session_get_progress(false))

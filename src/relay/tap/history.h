@@ -9,9 +9,15 @@
 
 #include "replication/walreceiver.h"
 
-/* Both run in a transaction, before and after the start of the stream.  They may commit, and end the worker. */
-extern void tk_prove_history(WalReceiverConn *conn);
+/*
+ * Both run in a transaction, before and after the start of the stream.  They may commit, and end the worker.  The first
+ * one returns the position at which the stream must begin.
+ */
+extern XLogRecPtr tk_prove_history(WalReceiverConn *conn);
 extern void tk_adopt_history(void);
+
+/* The stream may lack transactions.  "why" completes a warning. */
+extern void tk_doubt_all_copies(const char *why);
 
 /* Returns how much of a position the worker may confirm.  is_urgent: the source waits for the answer. */
 extern XLogRecPtr tk_limit_confirmation(XLogRecPtr position, bool is_urgent);

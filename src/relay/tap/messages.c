@@ -27,6 +27,7 @@
 #include "relay/tap/direct.h"
 #include "relay/tap/emitted.h"
 #include "relay/tap/fit.h"
+#include "relay/tap/heartbeats.h"
 #include "relay/tap/history.h"
 #include "relay/tap/large_values.h"
 #include "relay/tap/messages.h"
@@ -34,11 +35,14 @@
 #include "relay/tap/reports.h"
 #include "relay/tap/start.h"
 #include "relay/tap/upstream.h"
+#include "relay/tap/witness.h"
 #include "slots/relay_writes.h"
 
 /* The worker's feedback has 'r', the positions that it has received, flushed and applied, a time, and a request. */
 #define FEEDBACK_LEN 34
+#define RECEIVED_AT 1
 #define FLUSHED_AT 9
+#define TIME_AT 25
 #define REQUEST_AT 33
 
 /* This is longer than the time between two heartbeats. */
@@ -158,7 +162,7 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 }
 
 static TkApplying
-pass_relation(StringInfo body)
+pass_relation(StringInfo body, bool is_replayed)
 {
 	StringInfoData rest = *body;
 	const LogicalRepRelation *relation = logicalrep_read_rel(&rest);
@@ -168,7 +172,7 @@ pass_relation(StringInfo body)
 		message_table = relation->remoteid;
 		return TK_APPLY;
 	}
-	tk_note_relation(body);
+	tk_note_relation(body, is_replayed);
 	return TK_APPLY_NOT;
 }
 
@@ -223,15 +227,21 @@ pass_begin(TkStreamMessage message, StringInfo body)
 	return TK_APPLY;
 }
 
+static void
+end_care(void)
+{
+	if (is_careful)
+		tk_end_patience();
+	is_careful = false;
+}
+
 /* A transaction that writes nothing doesn't move the origin, so the next worker may get it again. */
 static void
 note_commit(void)
 {
 	tk_report_table(NULL);
-	if (!is_careful || !TransactionIdIsValid(GetTopTransactionIdIfAny()))
-		return;
-	is_careful = false;
-	tk_end_patience();
+	if (TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		end_care();
 }
 
 static TkApplying
@@ -241,12 +251,16 @@ pass_message(TkStreamMessage message)
 	char		kind = tk_open_message(message, &body);
 
 	tk_changed_table = InvalidOid;
+	if (tk_witness_message(message))
+		return kind == LOGICAL_REP_MSG_RELATION ? pass_relation(&body, true) : TK_APPLY_NOT;
+	if (!tk_is_replaying() && tk_apply_heartbeats(message))
+		end_care();
 	if (kind == LOGICAL_REP_MSG_INSERT || kind == LOGICAL_REP_MSG_UPDATE || kind == LOGICAL_REP_MSG_DELETE)
 		return pass_change(message, kind, body);
 	if (kind == LOGICAL_REP_MSG_BEGIN)
 		return pass_begin(message, &body);
 	if (kind == LOGICAL_REP_MSG_RELATION)
-		return pass_relation(&body);
+		return pass_relation(&body, false);
 	if (kind == LOGICAL_REP_MSG_MESSAGE)
 	{
 		if (!is_skipped || !in_remote_transaction)
@@ -312,7 +326,10 @@ needs_answer(void)
 									  Min(wal_receiver_timeout / 4, SILENCE_MS));
 }
 
-/* A transaction that was read ahead must commit even if the connection has ended meanwhile. */
+/*
+ * A transaction that was read ahead must commit even if the connection has ended meanwhile.  During a replay (witness.c)
+ * the feedback has no positions.  So the slot stays, and the walsender tells its position as soon as it has caught up.
+ */
 void
 tk_send_feedback(WalReceiverConn *conn, const char *buffer, int len)
 {
@@ -326,6 +343,8 @@ tk_send_feedback(WalReceiverConn *conn, const char *buffer, int len)
 	if (len == FEEDBACK_LEN && buffer[0] == 'r')
 	{
 		buffer = memcpy(feedback, buffer, len);
+		if (tk_is_replaying())
+			memset(feedback + RECEIVED_AT, 0, TIME_AT - RECEIVED_AT);
 		memcpy(&flushed, feedback + FLUSHED_AT, sizeof(flushed));
 		flushed = pg_hton64(tk_limit_confirmation(pg_ntoh64(flushed), is_asked));
 		memcpy(feedback + FLUSHED_AT, &flushed, sizeof(flushed));

@@ -34,48 +34,59 @@ Oid			tk_changed_table = InvalidOid;
 
 static emit_log_hook_type previous_log_hook = NULL;
 static bool has_stream = false;
+static XLogRecPtr reported = InvalidXLogRecPtr; /* the origin's position */
 
-/* What the present transaction has brought */
+/* The present transaction has followed a message of the source. */
 static bool has_message = false;
-static int64 heartbeat = 0;		/* its number; 0: none */
 
 /*
  * The commit is asynchronous.  The supervisor flushes it together with those that follow meanwhile, and then wakes the
  * pipelines.  In a backlog it does so only once a tick, because each flush costs an fsync and a Kafka transaction.
+ *
+ * heartbeat: its number, or 0.  A transaction without an id doesn't move the origin, so a worker may repeat it and then
+ * fail again.
  */
+static void
+store_commit(int64 heartbeat, bool has_id)
+{
+	TimestampTz now = GetCurrentTimestamp();
+	TkRelayEntry *entry = tk_lock_relay_entry();
+	bool		has_news = has_message || heartbeat != 0;
+
+	has_message = false;
+	if (entry == NULL)
+		return;
+	entry->state.written = XactLastCommitEnd;
+	entry->state.committed_at = tk_origin_commit_time();
+	entry->state.applied_at = now;
+	entry->state.messages += has_news;
+	if (heartbeat != 0)
+	{
+		entry->state.heartbeat = tk_origin_commit_end();
+		entry->state.heartbeat_number = heartbeat;
+	}
+	if (has_id)
+		entry->state.error.sqlerrcode = entry->state.error.cut_streams = 0;
+	if (has_news || !TimestampDifferenceExceeds(entry->state.committed_at - entry->state.clock_offset, now, BACKLOG_MS))
+		SetLatch(entry->supervisor);
+	tk_unlock_relay_entry();
+}
+
+/* The worker also commits when it reads its subscription again, and the origin's position is then unchanged. */
 static void
 report_commit(XactEvent event, void *arg)
 {
-	static XLogRecPtr reported = InvalidXLogRecPtr;
-	TkRelayEntry *entry;
-	TimestampTz now;
-
 	if (event != XACT_EVENT_COMMIT || !in_remote_transaction || tk_origin_commit_end() == reported)
 		return;
 	reported = tk_origin_commit_end();
-	now = GetCurrentTimestamp();
-	if ((entry = tk_lock_relay_entry()) != NULL)
-	{
-		entry->state.written = XactLastCommitEnd;
-		entry->state.committed_at = tk_origin_commit_time();
-		entry->state.applied_at = now;
-		entry->state.messages += has_message;
-		if (heartbeat != 0)
-		{
-			entry->state.heartbeat = reported;
-			entry->state.heartbeat_number = heartbeat;
-		}
+	store_commit(0, TransactionIdIsValid(GetTopTransactionIdIfAny()));
+}
 
-		/* A transaction without an id doesn't move the origin, so a worker may repeat it and then fail again. */
-		if (TransactionIdIsValid(GetTopTransactionIdIfAny()))
-			entry->state.error.sqlerrcode = entry->state.error.cut_streams = 0;
-		if (has_message ||
-			!TimestampDifferenceExceeds(entry->state.committed_at - entry->state.clock_offset, now, BACKLOG_MS))
-			SetLatch(entry->supervisor);
-		tk_unlock_relay_entry();
-	}
-	has_message = false;
-	heartbeat = 0;
+void
+tk_report_heartbeat(int64 number)
+{
+	reported = tk_origin_commit_end();
+	store_commit(number, true);
 }
 
 /* The message of a data exception may quote a value, which a mask should hide.  Its context names table and column. */
@@ -201,11 +212,10 @@ tk_report_table(const TkStreamedTable *table)
 	tk_unlock_relay_entry();
 }
 
-/* SQL: kafka.relay_note(heartbeat bigint) returns void.  0: the message has descriptions. */
+/* SQL: kafka.relay_note() returns void */
 Datum
 tk_relay_note(PG_FUNCTION_ARGS)
 {
 	has_message = true;
-	heartbeat = PG_GETARG_INT64(0);
 	PG_RETURN_VOID();
 }

@@ -18,6 +18,9 @@ extern void tk_begin_reports(void);
 /* The source has begun to stream. */
 extern void tk_report_stream(void);
 
+/* The worker has just committed the heartbeat with this number. */
+extern void tk_report_heartbeat(int64 number);
+
 /* The worker changes this table's copy now.  NULL: it commits, or follows a migration. */
 extern void tk_report_table(const TkStreamedTable *table);
 

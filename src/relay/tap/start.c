@@ -199,7 +199,6 @@ choose_options(const WalRcvStreamOptions *options)
 	memset(&chosen, 0, sizeof(chosen));
 	chosen.logical = true;
 	chosen.slotname = pstrdup(tk_tapped_relay->prefix);
-	chosen.startpoint = options->startpoint;
 	chosen.proto.logical.proto_version = options->proto.logical.proto_version;
 	chosen.proto.logical.publication_names = publications;
 	return chosen;
@@ -277,7 +276,7 @@ tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *options)
 						error->message)));
 	tk_streaming_server = MemoryContextStrdup(TopMemoryContext,
 											  tk_text_at(tk_ask_walsender(conn, TK_NAME_SERVER, 1), 0, 0));
-	tk_prove_history(conn);
+	chosen.startpoint = tk_prove_history(conn);
 	has_begun = tk_wants_emitted_messages() ? start_with_messages(conn, &chosen) :
 		(tk_receiver->walrcv_startstreaming) (conn, &chosen);
 	disable_timeout(STATEMENT_TIMEOUT, false);

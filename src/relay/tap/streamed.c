@@ -49,8 +49,20 @@ tk_outdate_streamed_tables(void)
 	generation++;
 }
 
+static void
+follow_relation(TkStreamedTable *table)
+{
+	table->is_unfollowed = false;
+	tk_join_transaction();
+	if (tk_is_backlog)
+		table->fits_backlog = tk_bool_at(tk_relay_query("SELECT kafka.relay_fits_backlog($1::jsonb)",
+														TK_ARGS(tk_relation_as_json(table->relation, NULL))), 0, 0);
+	else
+		tk_follow_relation(table->relation, NULL);
+}
+
 void
-tk_note_relation(StringInfo body)
+tk_note_relation(StringInfo body, bool is_replayed)
 {
 	HASHCTL		control = {.keysize = sizeof(LogicalRepRelId),.entrysize = sizeof(TkStreamedTable)};
 	StringInfoData rest = *body;
@@ -71,12 +83,9 @@ tk_note_relation(StringInfo body)
 	table->relation = *body;
 	table->relation.data = memcpy(MemoryContextAllocZero(TopMemoryContext, body->len + 1), body->data, body->len);
 	table->generation = 0;
-	tk_join_transaction();
-	if (tk_is_backlog)
-		table->fits_backlog = tk_bool_at(tk_relay_query("SELECT kafka.relay_fits_backlog($1::jsonb)",
-														TK_ARGS(tk_relation_as_json(*body, NULL))), 0, 0);
-	else
-		tk_follow_relation(*body, NULL);
+	table->is_unfollowed = true;
+	if (!is_replayed)
+		follow_relation(table);
 }
 
 /* A verification compares copies against which nothing speaks, so their TOASTed values count as right. */
@@ -168,6 +177,8 @@ tk_get_streamed_table(LogicalRepRelId id)
 
 	if (table == NULL)
 		elog(ERROR, "the source has sent a change of table %u without its Relation message", id);
+	if (table->is_unfollowed)
+		follow_relation(table);
 	if (table->generation != generation)
 	{
 		/* From version 17 on, a source lets a transaction use the new labels of an enum that it has created. */

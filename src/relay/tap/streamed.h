@@ -17,6 +17,7 @@ typedef struct TkStreamedTable
 {
 	LogicalRepRelId id;			/* its OID at the source */
 	StringInfoData relation;	/* the body of its last Relation message */
+	bool		is_unfollowed;	/* that message has come in a replay (witness.c), and no change since */
 	uint64		generation;		/* of what follows */
 	TransactionId read_in;		/* the source's transaction in which it was last read */
 	TransactionId doubted_in;	/* the last one that has raised a doubt */
@@ -55,8 +56,8 @@ typedef struct TkStreamedTable
 /* Begins the worker's transaction, unless PostgreSQL has done so.  PostgreSQL commits it in any case. */
 extern void tk_join_transaction(void);
 
-/* Takes a Relation message in PostgreSQL's place. */
-extern void tk_note_relation(StringInfo body);
+/* Takes a Relation message in PostgreSQL's place.  One of a replay is followed only at the table's next change. */
+extern void tk_note_relation(StringInfo body, bool is_replayed);
 
 /* Returns a table that has had such a message. */
 extern TkStreamedTable *tk_get_streamed_table(LogicalRepRelId id);

@@ -66,6 +66,33 @@ tk_open_message(TkStreamMessage message, StringInfo body)
 	return message.data[HEADER_LEN];
 }
 
+/* The tap's own keepalives have no position. */
+XLogRecPtr
+tk_find_position_before(TkStreamMessage message)
+{
+	StringInfoData body = {.data = message.data,.len = message.len,.cursor = 1};
+
+	if ((message.len > 0 && message.data[0] == 'k') || tk_open_message(message, &body) == LOGICAL_REP_MSG_BEGIN)
+		return pq_getmsgint64(&body);
+	return InvalidXLogRecPtr;
+}
+
+/* A logical message outside a transaction has the position of its end. */
+XLogRecPtr
+tk_find_position_after(TkStreamMessage message)
+{
+	StringInfoData body;
+	char		kind = tk_open_message(message, &body);
+	LogicalRepCommitData commit;
+
+	if (kind == LOGICAL_REP_MSG_MESSAGE && (pq_getmsgbyte(&body) & TK_TRANSACTIONAL) == 0)
+		return pq_getmsgint64(&body);
+	if (kind != LOGICAL_REP_MSG_COMMIT)
+		return InvalidXLogRecPtr;
+	logicalrep_read_commit(&body, &commit);
+	return commit.end_lsn;
+}
+
 bool
 tk_has_descriptions(TkStreamMessage message)
 {

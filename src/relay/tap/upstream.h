@@ -10,9 +10,13 @@
 #include "lib/stringinfo.h"
 #include "replication/walreceiver.h"
 
+#include "relay/connection.h"
 #include "relay/definition.h"
 #include "relay/rows.h"
 #include "relay/tap/queue.h"
+
+/* In the flags of pgoutput's Message */
+#define TK_TRANSACTIONAL 1
 
 /* The functions of libpqwalreceiver, which the tap has replaced */
 extern WalReceiverFunctionsType *tk_receiver;
@@ -20,8 +24,7 @@ extern WalReceiverFunctionsType *tk_receiver;
 /* The relay as of the worker's start */
 extern const TkRelay *tk_tapped_relay;
 
-/* A query that names this run of the source's server and the database, and its answer on the stream's connection */
-#define TK_NAME_SERVER "SELECT concat(extract(epoch FROM pg_postmaster_start_time()), ' ', current_database())"
+/* TK_SERVER_NAME on the stream's connection */
 extern const char *tk_streaming_server;
 
 /* The source's id of the transaction that the worker applies */
@@ -32,6 +35,13 @@ extern bool tk_is_backlog;
 
 /* Returns the kind of pgoutput's message, and in *body what follows it.  0: it is none, but a keepalive, say. */
 extern char tk_open_message(TkStreamMessage message, StringInfo body);
+
+/*
+ * These return a position such that the stream has brought all earlier commits, before the message is applied and
+ * afterwards.  Invalid: the message doesn't tell.
+ */
+extern XLogRecPtr tk_find_position_before(TkStreamMessage message);
+extern XLogRecPtr tk_find_position_after(TkStreamMessage message);
 
 /* May this change of the source's table of messages have descriptions? */
 extern bool tk_has_descriptions(TkStreamMessage message);

@@ -130,7 +130,7 @@ foreach my $statement ('TABLE private.secrets', 'DELETE FROM orders', q(SELECT k
 	like(try_as('reader', $statement), qr/permission denied|must be owner/, "the role may not run $statement");
 }
 like(try_as('app', "SELECT kafka_relay_rp.$_"), qr/permission denied for function/, "no other role may call $_")
-  foreach 'release()', q(repeat('table', 0)), 'beat(NULL)', 'claim(NULL)', 'lend_reader(0)', 'unpublish_unmatched()';
+  foreach 'release()', q(repeat('table', 0)), 'adopt(NULL)', 'claim(NULL)', 'lend_reader(0)', 'unpublish_unmatched()';
 is(try_as('reader', <<'SQL'), '', "a type of the caller's session doesn't get into the functions");
 CREATE FUNCTION pg_temp.is_caller() RETURNS boolean LANGUAGE plpgsql
 	AS $$BEGIN RAISE WARNING 'runs as %', current_user; RETURN true; END$$;

@@ -93,7 +93,7 @@ like(relay_becomes($relay, qr/^failed\|the source has no schema/, 'a missing sch
 query($source, <<'SQL');
 SET ROLE app;
 CREATE SCHEMA kafka_relay_rr;
-CREATE FUNCTION kafka_relay_rr.beat(uuid) RETURNS bigint LANGUAGE sql RETURN tell();
+CREATE FUNCTION kafka_relay_rr.repeat(text, oid) RETURNS bigint LANGUAGE sql RETURN tell();
 CREATE VIEW kafka_relay_rr.heartbeat AS SELECT gen_random_uuid() AS relay WHERE tell() = 0;
 SQL
 my $hint = relay_becomes($relay, qr/^failed\|.*but to role app/, "the relay doesn't use another role's schema");

@@ -133,7 +133,7 @@ relay_becomes($relay, qr/^retrying\|it has connected again/, "a new stream doesn
 $catalog->('COMMIT');
 catch_up($relay);
 
-my $control = freeze_idle(q(application_name = 'transactional_kafka relay' AND state = 'idle'));
+my $control = freeze_idle(q(application_name ~ '^transactional_kafka relay .* \d$' AND state = 'idle'));
 pay();
 has_payments('a connection that has gone silent is replaced');
 kill 'CONT', $control;
@@ -151,9 +151,9 @@ $open->('COMMIT');
 
 # A start restores missing functions before it copies tables.
 has_copies($relay, $source, '... and copies the table', 'heap');
-query($source, 'DROP FUNCTION kafka_relay_rs.beat');
+query($source, 'DROP TABLE kafka_relay_rs.heartbeat');
 pay();
-run_hint($relay, relay_becomes($relay, qr/^failed\|.*beat.* does not exist/, 'a missing function shows'));
+run_hint($relay, relay_becomes($relay, qr/^failed\|.*heartbeat.* does not exist/, 'a missing table shows'));
 has_payments('... and its hint loses no change');
 query($source, q(ALTER PUBLICATION kafka_relay_rs_all0 SET (publish_via_partition_root)));
 pay();

@@ -33,7 +33,6 @@ sub create_pipelines
 }
 
 sub list_slots { return query($source, 'SELECT slot_name FROM pg_replication_slots WHERE NOT temporary ORDER BY 1'); }
-sub count_beats { return query($source, 'SELECT number FROM kafka_relay_ru.heartbeat'); }
 sub count_records { return { map { $_ => scalar(() = consume($_)) } @topics }; }
 
 sub list_warnings
@@ -177,14 +176,17 @@ sends_only_new_changes($counts, 'a cancelled upgrade');
 #
 $counts = count_records();
 my $statements = release_source($relay);
-my $beats      = count_beats();
 $relay->restart;
 relay_becomes($relay, qr/^stopped\|it has released its source.*unchanged => true/, 'a restart keeps the release');
 is(query($relay, 'SELECT num_nonnulls(lag_seconds, source_retained_wal_bytes) FROM kafka.relays'), 0,
 	'a released relay has no lag and retains no WAL');
 query($relay, qq(CALL kafka.alter_relay('ru', source => '$address connect_timeout=60')));
 relay_becomes($relay, qr/^stopped\|it has released/, 'a new connection string keeps the release');
-is(count_beats() . list_slots(), $beats, 'a released relay sends no heartbeat and creates no slot');
+is(list_slots(), '', 'a released relay creates no slot');
+ok( (   wait_until {
+			!query($source, q(SELECT count(*) FROM pg_stat_activity WHERE application_name ^@ 'transactional_kafka relay'))
+		} "the end of the relay's sessions"),
+	'a released relay has no connection for heartbeats');
 $source->safe_psql('postgres', $statements->{before}, extra_params => [ '-U', 'admin' ]);
 is(query($source, 'SELECT count(*) FROM pg_event_trigger'), 0, 'the first statements drop the event triggers');
 my $old_version = $source->pg_version;
