@@ -97,7 +97,7 @@ my $witness = read_heartbeat('witness, position');
 crash($source);
 $source->start;
 is_doubted('', 'the relay goes on after a crash of the source');
-ok(logged($source, qr/Streaming transactions committing after $witness,/), 'the stream has begun at the witness');
+ok(logged($source, qr/START_REPLICATION SLOT \S+ LOGICAL $witness /), 'the stream has begun at the witness');
 
 query($source, 'INSERT INTO unsent VALUES (1)');
 $source->stop;

@@ -6,7 +6,7 @@ use ManagedSource;
 use Test::More;
 use TransactionalKafka;
 
-my $source = new_source('source', "wal_writer_delay = 10s\n");
+my $source = new_source('source');
 my $relay  = new_relay('relay');
 
 sub list_rows
@@ -21,24 +21,19 @@ INSERT INTO draft SELECT g * 1000000, g, 0, repeat(md5(g::text), 80) FROM genera
 SQL
 create_relay($relay, 'mo', $source, q(include => 'public.docs', options => '{"store": true}'));
 
-# The rows move before each read. That commit isn't flushed, so the relay learns the new keys only after the read. They
-# also move with each heartbeat, and so behind each read and each meeting.
-query($source, <<'SQL');
-BEGIN;
-ALTER TABLE draft RENAME TO docs;
-CREATE FUNCTION move_rows() RETURNS void LANGUAGE sql
-	AS 'UPDATE public.docs SET k = k + 1, moves = moves + 1 WHERE n % 100 = 0';
-CREATE FUNCTION move_at_heartbeat() RETURNS trigger LANGUAGE plpgsql
-	AS 'BEGIN PERFORM public.move_rows(); RETURN NULL; END';
-CREATE TRIGGER move AFTER UPDATE ON kafka_relay_mo.heartbeat EXECUTE FUNCTION move_at_heartbeat();
-ALTER FUNCTION kafka_relay_mo.find_old_writer RENAME TO find_real_writer;
-CREATE FUNCTION kafka_relay_mo.find_old_writer(relid oid, horizon xid8) RETURNS text LANGUAGE plpgsql AS $$
+# The rows move every few milliseconds, and so between each read or meeting and the next step.
+my $mover = background_sql($source, <<'SQL');
+DO $$
 BEGIN
-	PERFORM public.move_rows(), set_config('synchronous_commit', 'off', true);
-	RETURN kafka_relay_mo.find_real_writer(relid, horizon);
-END $$;
-COMMIT;
+	ALTER TABLE draft RENAME TO docs;
+	WHILE to_regclass('stop') IS NULL LOOP
+		UPDATE docs SET k = k + 1, moves = moves + 1 WHERE n % 100 = 0;
+		COMMIT;
+		PERFORM pg_sleep(0.003);
+	END LOOP;
+END $$
 SQL
+wait_until { query($source, q(SELECT to_regclass('docs'))) } 'the rename';
 catch_up($relay);
 is(list_rows($relay), list_rows($source), 'a first copy ends with all rows that keep moving');
 
@@ -52,7 +47,8 @@ query($relay, q(UPDATE docs SET doc = repeat('x', 100000) WHERE n = 300; DELETE 
 catch_up($relay);
 is(list_rows($relay), list_rows($source), 'a comparison corrects the TOASTed value of a row that keeps moving');
 
-query($source, 'DROP TRIGGER move ON kafka_relay_mo.heartbeat');
+query($source, 'CREATE TABLE stop ()');
+$mover->{run}->finish or die $mover->{errors};
 has_copies($relay, $source, 'the copy equals its table when the rows have stopped');
 
 done_testing();

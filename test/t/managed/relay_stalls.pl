@@ -223,6 +223,7 @@ catch_up($relay);
 is(query($relay, 'SELECT octet_length(accents::text) FROM accents'), "4\n4", 'client_encoding garbles no text');
 
 query($source, q(CREATE OR REPLACE FUNCTION kafka_relay_rs.version() RETURNS text LANGUAGE sql RETURN '10.0'));
+query($source, 'ALTER TABLE accents ADD newer int');
 like(relay_becomes($relay, qr/^failed\|.*message of version 10\.0/, 'a newer message is refused, whatever is logged'),
 	qr/Install version 10\.0/, '... with a hint');
 
