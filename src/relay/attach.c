@@ -41,9 +41,7 @@
 	"CREATE OPERATOR CLASS %1$s.any_row_ops FOR TYPE integer USING btree " \
 	"AS OPERATOR 3 %1$s.===, FUNCTION 1 btint4cmp(integer, integer)"
 
-#define NAME_DATABASE \
-	"SELECT split_part(kafka_relay_NAME.name_history(), '.', 1) || '.' || oid FROM pg_database " \
-	"WHERE datname = current_database()"
+#define NAME_DATABASE "SELECT oid FROM pg_database WHERE datname = current_database()"
 
 /* The source's types of the kinds that the relay creates itself.  A copied type stays even if no table uses it. */
 #define LIST_TYPES \
@@ -155,18 +153,19 @@ has_own_schema(const TkRelay *relay)
  * was invalidated in the same history, or is missing although the server has not restarted since the last heartbeat.
  */
 static bool
-has_lost_only_slot(TkSource *source, const TkRelay *relay)
+has_lost_only_slot(TkSource *source, TkSource *replication, const TkRelay *relay)
 {
-	TkTextRows	last = tk_relay_query("SELECT heartbeat ->> 'history', heartbeat ->> 'server' FROM kafka.relay",
-									  TK_NO_ARGS);
+	TkTextRows	system = tk_source_query(replication, "IDENTIFY_SYSTEM", TK_NO_ARGS);
+	TkTextRows	last = tk_relay_query("SELECT coalesce(heartbeat ->> 'proven', heartbeat ->> 'history'), "
+									  "heartbeat ->> 'server' FROM kafka.relay", TK_NO_ARGS);
 
 	return tk_ask_source(source, relay,
 						 "SELECT true FROM (SELECT) r LEFT JOIN pg_replication_slots s "
 						 "ON slot_name = 'kafka_relay_NAME' AND database = current_database() "
-						 "WHERE kafka_relay_NAME.name_history() = $1 AND CASE WHEN slot_name IS NULL "
-						 "THEN kafka_relay_NAME.name_server() = $2 "
+						 "WHERE $1 = $3 || '.' || $4 AND CASE WHEN slot_name IS NULL THEN " TK_SERVER_NAME " = $2 "
 						 "ELSE wal_status = 'lost' OR to_jsonb(s) ->> 'invalidation_reason' IS NOT NULL END",
-						 TK_ARGS(tk_text_at(last, 0, 0), tk_text_at(last, 0, 1))).nrows > 0;
+						 TK_ARGS(tk_text_at(last, 0, 0), tk_text_at(last, 0, 1), tk_text_at(system, 0, 0),
+								 tk_text_at(system, 0, 1))).nrows > 0;
 }
 
 /*
@@ -200,7 +199,7 @@ detach_copies(const TkRelay *relay, const char *renews_since, bool has_same_hist
 	tk_relay_commit();
 }
 
-/* The slot's creation, or an adoption's heartbeat, flushes these transactions. */
+/* The slot's creation, or an adoption's fence, flushes these transactions. */
 static void
 publish_tables(TkSource *source, const TkRelay *relay)
 {
@@ -267,7 +266,8 @@ read_catalog(TkSource *reader, const TkRelay *relay)
 {
 	Catalog		catalog;
 
-	catalog.cluster = tk_text_at(tk_ask_source(reader, relay, NAME_DATABASE, TK_NO_ARGS), 0, 0);
+	catalog.cluster = psprintf("%s.%s", tk_text_at(tk_source_query(reader, "IDENTIFY_SYSTEM", TK_NO_ARGS), 0, 0),
+							   tk_text_at(tk_source_query(reader, NAME_DATABASE, TK_NO_ARGS), 0, 0));
 	catalog.types = tk_text_at(tk_source_query(reader, LIST_TYPES, TK_NO_ARGS), 0, 0);
 	catalog.facts = tk_read_all_facts(reader, relay, catalog.types);
 	return catalog;
@@ -464,7 +464,7 @@ tk_prepare_renewed_stream(const TkRelay *relay, const char *since)
 	Catalog		catalog;
 
 	tk_install_at_source(source, relay);
-	detach_copies(relay, since, since != NULL || (!relay->is_released && has_lost_only_slot(source, relay)));
+	detach_copies(relay, since, since != NULL || (!relay->is_released && has_lost_only_slot(source, creator, relay)));
 	tk_stop_subscription(relay);
 	tk_drop_source_slot(source, relay);
 	publish_tables(source, relay);
