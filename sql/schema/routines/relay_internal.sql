@@ -12,8 +12,15 @@ CREATE FUNCTION kafka.relay_review(copy regclass) RETURNS void
 AS 'MODULE_PATHNAME', 'tk_relay_review' LANGUAGE C STRICT;
 COMMENT ON FUNCTION kafka.relay_review(regclass) IS 'internal: brings the warnings about a copy up to date';
 
-CREATE FUNCTION kafka.relay_note(heartbeat bigint) RETURNS void AS 'MODULE_PATHNAME', 'tk_relay_note' LANGUAGE C STRICT;
-COMMENT ON FUNCTION kafka.relay_note(bigint) IS 'internal: tells the supervisor of a message';
+CREATE FUNCTION kafka.relay_note() RETURNS void AS 'MODULE_PATHNAME', 'tk_relay_note' LANGUAGE C STRICT;
+COMMENT ON FUNCTION kafka.relay_note() IS 'internal: tells the supervisor of a message';
+
+CREATE FUNCTION kafka.relay_streamed_xid() RETURNS bigint AS 'MODULE_PATHNAME', 'tk_relay_streamed_xid' LANGUAGE C;
+COMMENT ON FUNCTION kafka.relay_streamed_xid() IS 'internal: the source''s transaction that the apply worker has begun';
+
+CREATE FUNCTION kafka.relay_allow_new_labels() RETURNS void
+AS 'MODULE_PATHNAME', 'tk_relay_allow_new_labels' LANGUAGE C;
+COMMENT ON FUNCTION kafka.relay_allow_new_labels() IS 'internal: lets a transaction use the labels that it has added';
 
 CREATE FUNCTION kafka.relay_list_hidden(copy regclass) RETURNS text[]
 AS 'MODULE_PATHNAME', 'tk_relay_list_hidden' LANGUAGE C STRICT;
@@ -48,6 +55,10 @@ COMMENT ON FUNCTION kafka.relay_request_first_rows(regclass) IS 'internal: asks 
 CREATE FUNCTION kafka.relay_propose_storing(copy regclass) RETURNS text
 AS 'MODULE_PATHNAME', 'tk_relay_propose_storing' LANGUAGE C STABLE STRICT;
 COMMENT ON FUNCTION kafka.relay_propose_storing(regclass) IS 'internal: the hint that has a table stored';
+
+CREATE FUNCTION kafka.relay_get_code_query() RETURNS text
+AS 'MODULE_PATHNAME', 'tk_relay_get_code_query' LANGUAGE C STABLE;
+COMMENT ON FUNCTION kafka.relay_get_code_query() IS 'internal: the query that finds code of a table''s owner';
 
 CREATE FUNCTION kafka.relay_warn(pipeline_id integer, copy regclass, kind text, why text, members regclass[])
 RETURNS void AS 'MODULE_PATHNAME', 'tk_relay_warn' LANGUAGE C STRICT;

@@ -49,3 +49,20 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	WHERE key IN ('columns', 'last_column', 'named_types', 'primary_key')
 $$;
 COMMENT ON FUNCTION kafka.relay_inherit_columns(jsonb) IS 'internal: the columns of a dropped partition';
+
+-- Creates the copies of the tables whose row types a message's columns have, if they have none yet.  For example, after
+-- CREATE TABLE history (old_row orders) the first row of history may come before that of orders.
+CREATE FUNCTION kafka.relay_copy_row_tables(catalog jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	id jsonb;
+BEGIN
+	FOR id IN SELECT jsonb_path_query(catalog, '$.types.row_of') LOOP
+		PERFORM kafka.relay_follow(jsonb_build_object('late', true, 'descriptions',
+			jsonb_path_query_array(catalog, '$.types[*] ? (@."is" == "type" && !exists (@.row_of))') || jsonb_agg(
+				kafka.relay_put_computed_back(earlier, earlier, later) - '{digest, partitions}'::text[]
+				|| jsonb_build_object('reading', kafka.relay_recall_reading('{"columns": [], "last_column": 0}', '{}')))))
+		FROM kafka.relay_list_line(id, catalog) WHERE copy IS NULL HAVING count(*) > 0;
+	END LOOP;
+END $$;
+COMMENT ON FUNCTION kafka.relay_copy_row_tables(jsonb) IS 'internal: copies the tables whose row types a message needs';

@@ -45,23 +45,18 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_keep_placement(jsonb) IS 'internal: keeps a placement for the next description';
 
--- Gives a late description the waiting placement of its table.  The mark "placed" says that the stream has all changes
--- since the table was published.  Returns NULL if the description is older than an ATTACH that the placement reports.
+-- Gives a late description the marks of its table's waiting placement, if both name the same publication.  The further
+-- mark "placed" says that an event trigger has published the table in time.
 CREATE FUNCTION kafka.relay_take_placement(received jsonb) RETURNS jsonb
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 DECLARE
-	id oid := received ->> 'oid';
-	waiting jsonb := (SELECT placement FROM kafka.relay_placement WHERE source_oid = id);
-	placed jsonb := kafka.relay_place(received, waiting - 'link');
+	waiting jsonb;
 BEGIN
-	IF waiting IS NULL THEN
+	DELETE FROM kafka.relay_placement WHERE source_oid = (received ->> 'oid')::oid RETURNING placement INTO waiting;
+	IF NOT FOUND OR kafka.relay_place(received, waiting - 'link') <> received THEN
 		RETURN received;
-	ELSIF kafka.relay_place(placed, waiting) <> placed AND NOT kafka.relay_has_seen(received, waiting ->> 'xid') THEN
-		RETURN NULL;
 	END IF;
-	DELETE FROM kafka.relay_placement WHERE source_oid = id;
-	RETURN jsonb_build_object('xid', waiting -> 'xid') || CASE WHEN placed = received THEN placed ELSE placed - 'digest' END
-		|| (waiting -> 'marks') - 'provisional'
+	RETURN jsonb_build_object('xid', waiting -> 'xid') || received || (waiting -> 'marks') - 'provisional'
 		|| CASE WHEN waiting ? 'publication' AND NOT waiting ? 'late' THEN '{"placed": true}' ELSE '{}' END::jsonb;
 END $$;
 COMMENT ON FUNCTION kafka.relay_take_placement(jsonb) IS 'internal: joins a description and a waiting placement';

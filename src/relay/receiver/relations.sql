@@ -358,6 +358,7 @@ BEGIN
 		RETURN false;
 	END IF;
 
+	PERFORM kafka.relay_copy_row_tables(catalog);
 	catalog := catalog || jsonb_build_object('references', kafka.relay_recall_names(catalog -> 'references', catalog),
 		'types', kafka.relay_recall_names(catalog -> 'types', catalog));
 	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy)) FROM unnest(line.copies) copy);

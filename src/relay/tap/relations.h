@@ -12,9 +12,9 @@
 
 /*
  * Gives the table's copy the name, columns and key of the message, in the worker's transaction.  nullable: the places
- * of columns in which a null has come.
+ * of columns in which a null has come.  Returns whether a copy has changed.
  */
-extern void tk_follow_relation(StringInfoData message, const Bitmapset *nullable);
+extern bool tk_follow_relation(StringInfoData message, const Bitmapset *nullable);
 
 /* That function may have connected to the source. */
 extern void tk_close_catalog_connection(void);

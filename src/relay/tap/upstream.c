@@ -49,6 +49,7 @@ const char *tk_streaming_server = NULL;
 const TkRelay *tk_tapped_relay = NULL;
 bool		tk_is_backlog = false;
 TransactionId tk_streamed_xid = InvalidTransactionId;
+TransactionId tk_changing_xid = InvalidTransactionId;
 
 static WalReceiverConn *connection;
 static int	queued_commits = 0;
@@ -65,6 +66,33 @@ tk_open_message(TkStreamMessage message, StringInfo body)
 	body->len = body->maxlen = message.len;
 	body->cursor = HEADER_LEN + 1;
 	return message.data[HEADER_LEN];
+}
+
+/* The tap's own keepalives have no position. */
+XLogRecPtr
+tk_find_position_before(TkStreamMessage message)
+{
+	StringInfoData body = {.data = message.data,.len = message.len,.cursor = 1};
+
+	if ((message.len > 0 && message.data[0] == 'k') || tk_open_message(message, &body) == LOGICAL_REP_MSG_BEGIN)
+		return pq_getmsgint64(&body);
+	return InvalidXLogRecPtr;
+}
+
+/* A logical message outside a transaction has the position of its end. */
+XLogRecPtr
+tk_find_position_after(TkStreamMessage message)
+{
+	StringInfoData body;
+	char		kind = tk_open_message(message, &body);
+	LogicalRepCommitData commit;
+
+	if (kind == LOGICAL_REP_MSG_MESSAGE && (pq_getmsgbyte(&body) & TK_TRANSACTIONAL) == 0)
+		return pq_getmsgint64(&body);
+	if (kind != LOGICAL_REP_MSG_COMMIT)
+		return InvalidXLogRecPtr;
+	logicalrep_read_commit(&body, &commit);
+	return commit.end_lsn;
 }
 
 bool
