@@ -31,7 +31,7 @@ BEGIN
 	RETURN (
 		SELECT jsonb_build_object('strategy', strategy, 'columns', jsonb_agg(name ORDER BY place),
 			'portable', bool_and(NOT is_expression AND has_default_class AND (strategy <> 'h' OR type < 16384)
-				AND coalesce(is_deterministic AND strategy <> 'r', true)))
+				AND (is_deterministic IS NULL OR is_deterministic AND strategy <> 'r')))
 		FROM ROWS FROM (jsonb_to_recordset(t -> 'partition_key') AS (strategy text, is_expression boolean, name text,
 				type bigint, has_default_class boolean, is_deterministic boolean))
 			WITH ORDINALITY k (strategy, is_expression, name, type, has_default_class, is_deterministic, place)
