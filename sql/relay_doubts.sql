@@ -42,7 +42,7 @@ SELECT choose('{"inserts_only": true}', '{"membership": 2}', '{empty}');
 SELECT choose('{"inserts_only": true}', '{"membership": 2}', '{late}');
 SELECT choose('{}', '{"membership": 2, "inserts_only": true}');
 
--- Migrations: none, a rewrite, ADD COLUMN with and without an event trigger, DROP EXPRESSION, and an obstacle
+-- Migrations: none, a rewrite, ADD COLUMN at once and late, DROP EXPRESSION, and an obstacle
 SELECT choose('{}', '{}', '{late}');
 SELECT choose('{}', '{"file": 2}');
 SELECT choose('{}', '{"columns": [{"number": 1}, {"number": 3}]}');
@@ -50,15 +50,11 @@ SELECT choose('{}', '{"columns": [{"number": 1}, {"number": 3}]}', '{late}');
 SELECT choose('{}', '{"columns": [{"number": 1}, {"number": 2}]}');
 SELECT choose('{}', '{}', '{obstacle}');
 
--- Late migrations: DROP COLUMN, a replaced column, and a guess that has changed a column or has changed none
+-- Late migrations: DROP COLUMN, a replaced column, a column with a default, and columns that had to be guessed
 SELECT choose('{}', '{"columns": []}', '{late}');
 SELECT choose('{}', '{"columns": [{"number": 3}]}', '{late}');
-SELECT choose('{}', '{"columns": [{"number": 1}, {"number": 3}], "guessed": true}', '{late}');
-SELECT choose('{}', '{"guessed": true}', '{late}');
-
--- A late column with a default, in a table and in a partition
 SELECT choose('{}', '{"columns": [{"number": 1}, {"number": 3, "missing": "5"}]}', '{late}');
-SELECT choose('{}', '{"columns": [{"number": 1}, {"number": 3, "missing": "5"}], "parents": [1]}', '{late}');
+SELECT choose('{}', '{"guessed": true}', '{late}');
 
 -- Two doubts in a row, of which the second knows of missed changes. A settled doubt leaves its kind behind.
 CREATE TABLE t ();

@@ -148,7 +148,7 @@ DECLARE
 BEGIN
 	SELECT 0, 0, 0, 0 INTO leaks, withheld, withheld_keys, wrongly_masked;
 	FOR message IN SELECT jsonb_array_elements(view -> 'messages') LOOP
-		inferred := kafka.relay_infer_table(message, jsonb_build_object('has_triggers', false, 'references', array_fill(
+		inferred := kafka.relay_infer_table(message, jsonb_build_object('references', array_fill(
 			view #> '{earlier, columns, 0, type}', ARRAY[jsonb_array_length(message -> 'columns')])),
 			earlier, later, hidden);
 		numbers := find_numbers(inferred, kafka.relay_list_columns(inferred));

@@ -99,8 +99,8 @@ is(join(' ', map { scalar(() = consume("nf.public.$_")) } qw(plain plain_doc age
 is(cost_of('TRUNCATE aged_doc; INSERT INTO aged_doc VALUES (1)', 'ALTER TABLE aged_doc ADD stars int DEFAULT 5'),
 	'read: ; warned: aged_doc column_added, aged_doc truncated',
 	'a new column with a default right after TRUNCATE gives only the warnings of these commands');
-is(cost_of('VACUUM FULL plain_doc', rewrite('plain_doc', 'v')), 'read: ; warned: plain_doc skipped',
-	'a reported rewrite right after VACUUM FULL has its warning');
+is(cost_of('VACUUM FULL plain_doc', rewrite('plain_doc', 'v')), 'read: plain_doc; warned: plain_doc rows_missing',
+	'a rewrite right after VACUUM FULL has the table compared, which finds the new values');
 is(cost_of(\rewrite('plain', 'v'), 'VACUUM FULL plain', 'ALTER TABLE plain SET (fillfactor = 80)'),
 	'read: plain; warned: plain rows_missing', 'an unreported rewrite is noticed behind VACUUM FULL and ALTER TABLE');
 

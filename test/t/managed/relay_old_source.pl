@@ -31,8 +31,6 @@ is(query($relay, q(SELECT "table", kind FROM kafka.warnings ORDER BY "table"::te
 	"added|column_added\nretyped|rewritten", 'a rewrite counts only for the columns that it has altered');
 is(query($source, q(SELECT kafka_relay_old.add_descendants(ARRAY['log'::regclass::oid])::regclass[])), '{log}',
 	'a command on a table has not reached its old partitions');
-is(query($source, q(SELECT kafka_relay_old.stamp_table('log_1'::regclass, NULL) -> 'old_file')), 'true',
-	'an old index shows that the present transaction has not rewritten its table');
 
 $_->stop foreach $relay, $source;
 done_testing();

@@ -135,7 +135,7 @@ is(try_as('reader', <<'SQL'), '', "a type of the caller's session doesn't get in
 CREATE FUNCTION pg_temp.is_caller() RETURNS boolean LANGUAGE plpgsql
 	AS $$BEGIN RAISE WARNING 'runs as %', current_user; RETURN true; END$$;
 CREATE DOMAIN pg_temp.jsonb AS pg_catalog.jsonb CHECK (pg_temp.is_caller());
-SELECT kafka_relay_rp.describe_table('orders'::regclass);
+SELECT kafka_relay_rp.list_published();
 SELECT kafka_relay_rp.repeat('table', 'orders'::regclass);
 SQL
 

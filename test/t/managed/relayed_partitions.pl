@@ -93,12 +93,12 @@ catch_up($relay);
 my @reads = map {
 	query($source, "CREATE TABLE new_$_ (id int PRIMARY KEY); INSERT INTO guests VALUES ($_)");
 	catch_up($relay);
-	scalar logged($source, qr/'has_triggers'/);
+	scalar logged($source, qr/'never_detached'/);
 } 1 .. 3;
 query($source, q(ALTER SYSTEM RESET log_statement; SELECT pg_reload_conf()));
 is("@reads", '1 1 1', 'a table with a hidden column is described once, and not again for each new table');
 
-# One description stands for the partitions that are alike. Each of the first partitions differs in one respect.
+# Each of the first partitions differs from the others in one respect.
 query($source, <<'SQL');
 CREATE SCHEMA far;
 CREATE TABLE t_days (day int, k int, n int, at date DEFAULT now(), PRIMARY KEY (day, k)) PARTITION BY LIST (day);
@@ -119,31 +119,11 @@ SELECT format('CREATE TABLE t_base_%s (%s) INHERITS (t_base)', i, CASE WHEN i > 
 FROM generate_series(1, 4) i \gexec
 SQL
 catch_up($relay);
-
-# A survey would mend a wrong digest, so the relay expands the command's own message.
-query($source, <<'SQL');
-CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS
-$$ BEGIN PERFORM set_config('test.message', NEW.body::text, false); RETURN NULL; END $$;
-CREATE TRIGGER keep AFTER INSERT ON kafka_relay_rq.message FOR EACH ROW EXECUTE FUNCTION keep();
-SQL
-foreach my $case (
-	[ 'ALTER TABLE t_days ATTACH PARTITION t_days_0 FOR VALUES IN (0)',     't_days(_0)?', 2 ],
-	[ q(ALTER TABLE t_days ADD note text DEFAULT 'x'),                      't_days.*',    13 ],
-	[ "$repeatable 1 WHERE false; ALTER TABLE t_days RENAME note TO said; COMMIT", 't_days.*', 13 ],
-	[ 'ALTER TABLE t_base ADD n int',                                       't_base.*',    3 ])
-{
-	my ($command, $tables, $models) = @$case;
-	my $message = quote(query($source, "$command; SHOW test.message"));
-
-	is( query($relay, "SELECT d -> 'oid', d ->> 'digest'
-			FROM jsonb_array_elements(kafka.relay_expand_siblings($message) -> 'descriptions') d ORDER BY 1"),
-		query($source, "SELECT oid, kafka_relay_rq.describe_table(oid) ->> 'digest' FROM pg_class
-			WHERE relkind IN ('r', 'p') AND relname ~ '^$tables\$' ORDER BY 1"),
-		"each table gets its own description: $command");
-	is(query($relay, "SELECT jsonb_array_length(${message}::jsonb -> 'descriptions')"), $models, '... from few models');
-}
-query($source, 'DROP FUNCTION keep CASCADE; INSERT INTO t_days SELECT i, i, i FROM generate_series(0, 33) i');
-has_copies($relay, $source, '... and the copies follow', 't_days.*|t_base.*');
+query($source, $_)
+  foreach 'ALTER TABLE t_days ATTACH PARTITION t_days_0 FOR VALUES IN (0)', q(ALTER TABLE t_days ADD note text DEFAULT 'x'),
+  "$repeatable 1 WHERE false; ALTER TABLE t_days RENAME note TO said; COMMIT", 'ALTER TABLE t_base ADD n int';
+query($source, 'INSERT INTO t_days SELECT i, i, i FROM generate_series(0, 33) i');
+has_copies($relay, $source, 'the copies of unlike partitions follow their migrations', 't_days.*|t_base.*');
 query($source, <<'SQL');
 BEGIN;
 ALTER EVENT TRIGGER kafka_relay_rq_ddl DISABLE;

@@ -182,7 +182,7 @@ SQL
 is_deeply(
 	list_rows('history'),
 	[
-		'c {"id":1,"list":[{"item":{"id":1,"n":2,"size":"s"}}],"was":{"id":1,"n":2,"size":"s"}}',
+		'c {"id":1,"list":[{"item":{"class":"s","id":1,"n":2}}],"was":{"class":"s","id":1,"n":2}}',
 		'c {"id":2,"list":null,"was":{"class":"s","id":1,"m":3,"n":2}}'
 	],
 	'a row type has the generated columns of its table, and follows its migrations');
@@ -195,7 +195,7 @@ CREATE TABLE machine (id int PRIMARY KEY, parts parts);
 INSERT INTO machine VALUES (1, '{(1)}');
 SQL
 migrate_unreported($source, q(ALTER TABLE part ADD b int; INSERT INTO machine VALUES (2, '{"(1,2)"}')));
-wait_until { query($relay, q(SELECT count(*) FROM pg_class WHERE relname ~ '^row_\d')) == 2 } 'the new row type';
+catch_up($relay);
 is_deeply([ grep { !/^r/ } @{ list_rows('machine') } ],
 	[ 'c {"id":1,"parts":[{"a":1}]}', 'c {"id":2,"parts":[{"a":1,"b":2}]}' ],
 	'... also those that no event trigger reports');
