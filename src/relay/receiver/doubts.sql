@@ -104,7 +104,7 @@ $$;
 COMMENT ON FUNCTION kafka.relay_find_last_read(jsonb) IS 'internal: the last column that the catalog has shown';
 
 -- Does the catalog prove that no ALTER TABLE has rewritten a value between two descriptions?  Such a rewrite creates
--- another TOAST table, and changes the stamps "columns" and "versions", which at_source/tables.sql explains.  Objects
+-- another TOAST table, and changes the stamps "columns" and "versions", which describe_tables.sql explains.  Objects
 -- of version 1.7 give no "versions".  A new column without a "missing" value may have had one, or a computed default.
 -- A new generated column that the copy lacks changes no record.
 CREATE FUNCTION kafka.relay_keeps_values(earlier jsonb, received jsonb) RETURNS boolean

@@ -24,7 +24,7 @@ COMMENT ON FUNCTION kafka.relay_find_column(jsonb, text, jsonb) IS 'internal: a 
 -- in pg_attribute.  If that row is older than the message, the message has the column's present name, and this name
 -- gives the column's "proven" place.
 -- The row is older if it is "steady" (../tap/relations.c), or if both descriptions have the same part of the stamp
--- "versions" for it.  That stamp (../at_source/tables.sql) says nothing of the row of a column with a default.
+-- "versions" for it.  That stamp (describe_tables.sql) says nothing of the row of a column with a default.
 CREATE FUNCTION kafka.relay_list_candidates(earlier jsonb, later jsonb, names text[], OUT number integer,
 	OUT old_name text, OUT new_name text, OUT first_place bigint, OUT last_place bigint)
 RETURNS SETOF record LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$

@@ -1,9 +1,9 @@
 -- relations.sql
---	  Makes a description from a Relation message, for a migration that no event trigger has reported.
+--	  Makes a description from a Relation message, so that a copy follows a migration before the table's next change.
 --
 -- "relation" is that message, and "catalog" what the source says of the table today (tap/relations.c).  The source may
 -- be further migrations ahead, so the message decides all that it can.  Such a description has no digest, and hence the
--- survey has the source send a whole one.
+-- next survey reads a whole one.
 
 -- Returns the columns of the replica identity, of a description or of a Relation message.  None for FULL.
 CREATE FUNCTION kafka.relay_list_identity(shape jsonb) RETURNS text[]

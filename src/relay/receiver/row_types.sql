@@ -39,8 +39,7 @@ COMMENT ON FUNCTION kafka.relay_is_row_used(regclass) IS 'internal: whether anyt
 -- Returns the fields of a table's row type in the order of their attnums, with the generated columns.  Returns NULL if
 -- the table has generated columns and the description is older than 1.6, which has only their names.
 --
--- After a DROP EXPRESSION that no event trigger has reported, a column is in both lists of the description.  It is
--- returned once.
+-- After a DROP EXPRESSION, a column is in both lists of an inferred description.  It is returned once.
 CREATE FUNCTION kafka.relay_list_fields(description jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT coalesce(jsonb_agg(to_jsonb(f) ORDER BY number), '[]') FROM (

@@ -1,8 +1,8 @@
 -- siblings.sql
 --	  Expands a message in which one description stands for many similar partitions or children.
 --
--- The source describes only one table of such a group, the "model".  For the others, its "siblings", it sends only the
--- fields that may differ, such as the name and the partition bound (../at_source/siblings.sql).
+-- The event triggers of versions 1.6 to 2.0 describe only one table of such a group, the "model".  For the others, its
+-- "siblings", they send only the fields that may differ, such as the name and the partition bound.
 
 -- Returns the message with a whole description of each sibling, after that of its model.  A sibling gets the digest
 -- that add_digest() would have given it at the source, so that the survey finds no difference.  The model's field

@@ -90,7 +90,7 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_labels(regtype, jsonb, jsonb) IS 'internal: alters the labels of an enum';
 
--- The stream has a value's text, and doesn't show when its type has changed.  So if no event trigger has reported that
+-- The stream has a value's text, and doesn't show when its type has changed.  So if a survey finds that
 -- an attribute was dropped or that a label has got the name of another, the copies may have read later values wrongly.
 CREATE FUNCTION kafka.relay_doubt_values(type regtype, earlier jsonb, received jsonb) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$

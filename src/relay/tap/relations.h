@@ -1,6 +1,6 @@
 /*
  * relations.h
- *	  Follows the migrations that no event trigger has reported, by the stream's Relation messages.
+ *	  Follows the source's migrations by the stream's Relation messages.
  */
 #ifndef TK_RELAY_TAP_RELATIONS_H
 #define TK_RELAY_TAP_RELATIONS_H
