@@ -83,7 +83,7 @@ BEGIN
 	ELSIF message ?| '{placements, gone}' THEN
 		PERFORM kafka.relay_follow_placement(p) FROM jsonb_array_elements(message -> 'placements') p;
 		PERFORM kafka.relay_note_gone(ARRAY(SELECT jsonb_array_elements_text(message -> 'gone')::oid));
-		PERFORM kafka.relay_note(0);
+		PERFORM kafka.relay_note();
 		RETURN;
 	END IF;
 	PERFORM kafka.relay_follow_extensions(message -> 'descriptions');
