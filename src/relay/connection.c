@@ -370,11 +370,13 @@ tk_query_catalog(TkSource *source, const char *name, const char *sql, int nargs,
 		(void) tk_source_query(source, psprintf("PREPARE %s AS %s", name, sql), TK_NO_ARGS);
 		strlcat(source->prepared, word, sizeof(source->prepared));
 	}
-	appendStringInfo(command, "%sSET LOCAL enable_seqscan = off; EXECUTE %s (",
+	appendStringInfo(command, "%sSET LOCAL enable_seqscan = off; EXECUTE %s",
 					 is_in_transaction ? "SAVEPOINT catalog; " : "", name);
 	for (int i = 0; i < nargs; i++)
-		appendStringInfo(command, "%s%s", i > 0 ? ", " : "", args[i] != NULL ? quote_literal_cstr(args[i]) : "NULL");
-	appendStringInfo(command, ")%s", is_in_transaction ? "; ROLLBACK TO catalog; RELEASE catalog" : "");
+		appendStringInfo(command, "%s%s%s", i == 0 ? " (" : ", ",
+						 args[i] != NULL ? quote_literal_cstr(args[i]) : "NULL", i == nargs - 1 ? ")" : "");
+	if (is_in_transaction)
+		appendStringInfoString(command, "; ROLLBACK TO catalog; RELEASE catalog");
 	return tk_source_query(source, command->data, TK_NO_ARGS);
 }
 

@@ -34,7 +34,7 @@ extern int	tk_source_pid(const TkSource *source);
 /* Without arguments, sql may have several statements.  Returns the rows of the last query among them. */
 extern TkTextRows tk_source_query(TkSource *source, const char *sql, int nargs, const char *const *args);
 
-/* Runs a query of the catalog that has arguments, on any connection.  It is planned only once for each name. */
+/* Runs a query of the catalog on any connection.  It is planned only once for each name. */
 extern TkTextRows tk_query_catalog(TkSource *source, const char *name, const char *sql, int nargs,
 								   const char *const *args);
 

@@ -5,7 +5,7 @@
  * The stream shows a migration only if a row follows it, and then only in part.  So about once a second the supervisor
  * takes these steps, each of which is usually the last:
  *
- *	1. Ask for the source's snapshot.  If no transaction has ended since the last survey, the catalog is the same.
+ *	1. Ask whether a transaction has ended at the source, and then whether its catalog has another checksum.
  *	2. Read a version of each table and type, which changes with its catalog rows (queries/catalog_versions.sql).
  *	3. Read the facts about those that have a new version, or whose copies have changed (receiver/survey.sql).
  *	4. If the source must publish one of these tables, have it do so, and go back to step 2.
@@ -28,15 +28,19 @@
 #include "relay/trouble.h"
 #include "relay/watch.h"
 
-/* The pause between two surveys is at least SURVEY_MS, and so many times as long as the source works for one. */
-#define SURVEY_MS TK_PAUSE(1000)
-#define PAUSE_FACTOR 50
+/*
+ * The pause between two surveys is at least SURVEY_MS.  It is longer for a large catalog, so that the checksums use at
+ * most 2 % of one of the source's cores, and the versions 10 % during a series of migrations.
+ */
+#define SURVEY_MS 1000
+#define CHECKSUM_FACTOR 50
+#define VERSIONS_FACTOR 10
 
 /* The least time between two attempts for the tables that have an obstacle, or that the source couldn't publish */
 #define RETRY_MS TK_PAUSE(2000)
 
-/* A survey lists only the excluded tables that are new or altered.  After this time it lists all of them. */
-#define ALL_EXCLUDED_MS TK_PAUSE(30000)
+/* The note on an excluded table must be renewed, even if no migration happens. */
+#define EXCLUDED_MS (3600 * 1000)
 
 #define DELETE_DISCARDED "DELETE FROM kafka.relay_reading WHERE is_discarded RETURNING true"
 
@@ -70,6 +74,10 @@
 	"FROM kafka.relay_describe_table($2::jsonb, source_oid) d, jsonb_each(d) WHERE key IN ('parents', 'bound'))))) " \
 	"FROM kafka.relay_table WHERE source_oid = $1::oid AND description ? 'bound'"
 
+static const char catalog_checksum[] =
+#include "relay/queries/catalog_checksum.inc"
+;
+
 static const char excluded_tables[] =
 #include "relay/queries/excluded_tables.inc"
 ;
@@ -79,7 +87,11 @@ typedef struct Survey
 {
 	const TkRelay *relay;
 	bool		retries;		/* it also describes the tables whose obstacles may have gone */
-	TkCatalogPart versions;
+	int64		latency_us;		/* of a query that costs nothing */
+	int64		pause_us;		/* until the next survey */
+	const char *snapshot;
+	const char *checksum;
+	const char *versions;
 	const char *tables;			/* the stale ones, as an array of OIDs */
 	const char *types;
 	const char *facts;			/* NULL: nothing is stale */
@@ -88,14 +100,15 @@ typedef struct Survey
 /* What the earlier surveys have left.  The texts are in TopMemoryContext, and NULL before the first survey. */
 static struct
 {
-	char	   *snapshot;		/* NULL also after a new round has begun */
+	char	   *snapshot;		/* these two are NULL also after a new round has begun */
+	char	   *checksum;
 	char	   *versions;
 	char	   *known;			/* see receiver/survey.sql */
 	int64		messages;		/* the stream had brought so many */
-	int64		took_ms[2];		/* for reading the versions: the last time, and the time before */
+	int64		pause_us;
 	int64		due_us;
 	int64		retry_us;
-	int64		all_excluded_us;
+	int64		excluded_us;	/* when the excluded tables are noted again */
 }			last;
 
 static void
@@ -119,6 +132,7 @@ tk_begin_surveys(void)
 {
 	(void) tk_relay_query("SELECT kafka.relay_discard_readings()", TK_NO_ARGS);
 	keep_text(&last.snapshot, NULL);
+	keep_text(&last.checksum, NULL);
 	TK_SET_RELAY_STATE(survey, true);
 }
 
@@ -140,30 +154,62 @@ find_stale(Survey *survey, const char *versions)
 	return strcmp(survey->tables, "{}") != 0 || strcmp(survey->types, "{}") != 0;
 }
 
-/* Has no transaction ended at the source since the last survey, and do the copies still agree with that survey? */
 static bool
-is_all_unchanged(Survey *survey, bool has_new_messages)
+is_same(const char *earlier, const char *present)
 {
-	if (last.snapshot == NULL || strcmp(last.snapshot, tk_text_at(tk_source_query(tk_control,
-																				  "SELECT pg_current_snapshot()",
-																				  TK_NO_ARGS), 0, 0)) != 0)
-		return false;
-	return !(has_new_messages || survey->retries) || !find_stale(survey, last.versions);
+	return earlier != NULL && strcmp(earlier, present) == 0;
 }
 
-/* Reads the versions, and in the same snapshot the facts about the stale objects. */
+/* Lengthens the pause for a query that has just ended.  The time on the network costs the source nothing. */
+static void
+add_pause(Survey *survey, int64 begun_us, int factor)
+{
+	survey->pause_us += factor * Max(tk_now_us() - begun_us - survey->latency_us, 0);
+}
+
+static const char *
+read_checksum(void)
+{
+	return tk_text_at(tk_query_catalog(tk_control, "catalog_checksum", catalog_checksum, TK_NO_ARGS), 0, 0);
+}
+
+/* Returns whether the source's catalog has changed since the last survey.  Any transaction may also revoke a right. */
+static bool
+check_for_migration(Survey *survey)
+{
+	int64		begun_us = tk_now_us();
+
+	survey->snapshot = tk_text_at(tk_source_query(tk_control, "SELECT pg_current_snapshot()", TK_NO_ARGS), 0, 0);
+	survey->latency_us = tk_now_us() - begun_us;
+	survey->checksum = last.checksum;
+	if (is_same(last.snapshot, survey->snapshot))
+		return false;
+	begun_us = tk_now_us();
+	survey->checksum = read_checksum();
+	add_pause(survey, begun_us, CHECKSUM_FACTOR);
+	tk_check_rights();
+	return !is_same(last.checksum, survey->checksum);
+}
+
+/*
+ * Reads the versions, and in the same snapshot the facts about the stale objects.  The checksum must be of that snapshot
+ * too.  An older one would hide the DROP of a table that was created in between.
+ */
 static void
 read_catalog(Survey *survey)
 {
 	const char *types = tk_text_at(tk_relay_query(LIST_COPIED_TYPES, TK_NO_ARGS), 0, 0);
+	TkCatalogPart versions;
 	int64		begun_us;
 
 	(void) tk_source_query(tk_control, "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ", TK_NO_ARGS);
 	begun_us = tk_now_us();
-	survey->versions = tk_read_versions(tk_control, survey->relay, NULL, types);
-	last.took_ms[1] = last.took_ms[0];
-	last.took_ms[0] = (tk_now_us() - begun_us) / 1000;
-	survey->facts = find_stale(survey, survey->versions.json) ?
+	versions = tk_read_versions(tk_control, survey->relay, NULL, types);
+	add_pause(survey, begun_us, VERSIONS_FACTOR);
+	survey->versions = versions.json;
+	if (!is_same(survey->snapshot, versions.snapshot))
+		survey->checksum = read_checksum();
+	survey->facts = find_stale(survey, survey->versions) ?
 		tk_read_facts(tk_control, survey->relay, survey->tables, survey->types) : NULL;
 	(void) tk_source_query(tk_control, "COMMIT", TK_NO_ARGS);
 }
@@ -173,7 +219,7 @@ static bool
 publish_stale_tables(const Survey *survey)
 {
 	TkTextRows	tables = tk_relay_query(LIST_UNPUBLISHED,
-										TK_ARGS(survey->facts, survey->tables, get_known(), survey->versions.json));
+										TK_ARGS(survey->facts, survey->tables, get_known(), survey->versions));
 
 	tk_ask_for_publishing(tk_control, survey->relay, tables);
 	return tables.nrows > 0;
@@ -195,7 +241,7 @@ queue_reading(const Survey *survey, bool replaces_discarded)
 {
 	TkTextRows	result = tk_relay_query(QUEUE_READING,
 										TK_ARGS(survey->facts, survey->tables, survey->types, get_known(),
-												survey->versions.json, survey->retries ? "true" : "false",
+												survey->versions, survey->retries ? "true" : "false",
 												psprintf(INT64_FORMAT, tk_last_heartbeat()),
 												replaces_discarded ? "true" : "false"));
 
@@ -205,40 +251,37 @@ queue_reading(const Survey *survey, bool replaces_discarded)
 
 /* Pipelines must know the excluded tables, to hold back what a migration makes of them (publishing/originals.c). */
 static void
-note_excluded_tables(const TkRelay *relay, bool is_asked)
+note_excluded_tables(const TkRelay *relay)
 {
-	bool		lists_all = is_asked || tk_now_us() >= last.all_excluded_us;
-	TkTextRows	found = tk_source_query(tk_control, excluded_tables,
-										TK_ARGS(relay->exclude, lists_all ? NULL : last.snapshot));
+	const char *tables = tk_text_at(tk_source_query(tk_control, excluded_tables, TK_ARGS(relay->exclude)), 0, 0);
 
-	if (tk_text_at(found, 0, 0) != NULL)
-		(void) tk_relay_query("SELECT kafka.relay_note_excluded($1::jsonb)", TK_ARGS(tk_text_at(found, 0, 0)));
-	if (lists_all)
-		last.all_excluded_us = tk_deadline_in(ALL_EXCLUDED_MS);
+	if (tables != NULL)
+		(void) tk_relay_query("SELECT kafka.relay_note_excluded($1::jsonb)", TK_ARGS(tables));
+	last.excluded_us = tk_deadline_in(EXCLUDED_MS);
 }
 
 /* Takes the steps 2 to 5, but for the heartbeat.  Returns whether a reading was queued. */
 static bool
-compare_catalogs(Survey *survey, bool is_asked, bool replaces_discarded)
+compare_catalogs(Survey *survey, bool replaces_discarded)
 {
-	bool		has_queued;
-
 	read_catalog(survey);
 	if (survey->facts != NULL && publish_stale_tables(survey))
 		read_catalog(survey);
-	if (survey->relay->exclude != NULL)
-		note_excluded_tables(survey->relay, is_asked);
-	tk_check_rights();
-	has_queued = survey->facts != NULL && queue_reading(survey, replaces_discarded);
-	(void) tk_relay_query("SELECT kafka.relay_forget_streamed($1::pg_snapshot)", TK_ARGS(survey->versions.snapshot));
-	keep_text(&last.versions, survey->versions.json);
-	keep_text(&last.snapshot, survey->versions.snapshot);
-	return has_queued;
+	keep_text(&last.versions, survey->versions);
+	return survey->facts != NULL && queue_reading(survey, replaces_discarded);
+}
+
+/* One slow answer of the source may be an outage, and must not suspend the surveys for an hour. */
+static void
+plan_next_survey(const Survey *survey)
+{
+	last.due_us = tk_deadline_in(TK_PAUSE(Max(SURVEY_MS, Min(survey->pause_us, last.pause_us) / 1000)));
+	last.pause_us = survey->pause_us;
 }
 
 /*
  * The discarded rows are deleted in the transaction that queues their replacements, so a waiting session sees the one
- * or the other.  One slow answer of the source may be an outage, and must not suspend the surveys for an hour.
+ * or the other.  An error ends the round, and so the next survey compares the catalogs in any case.
  */
 void
 tk_survey_source(const TkRelay *relay, bool is_current)
@@ -247,6 +290,7 @@ tk_survey_source(const TkRelay *relay, bool is_current)
 	Survey		survey = {.relay = relay,.retries = is_retry_due && is_current};
 	TkRelayState state;
 	bool		has_discarded;
+	bool		has_migrated;
 	bool		has_queued = false;
 
 	(void) tk_read_relay_state(&state);
@@ -255,11 +299,20 @@ tk_survey_source(const TkRelay *relay, bool is_current)
 	if (is_retry_due)
 		retry_publishing(relay);
 	has_discarded = tk_relay_query(DELETE_DISCARDED, TK_NO_ARGS).nrows > 0;
-	if (has_discarded || !is_all_unchanged(&survey, state.messages != last.messages))
-		has_queued = compare_catalogs(&survey, state.survey, has_discarded);
+	has_migrated = check_for_migration(&survey);
+	if (has_migrated || has_discarded ||
+		((state.messages != last.messages || survey.retries) && find_stale(&survey, last.versions)))
+		has_queued = compare_catalogs(&survey, has_discarded);
+	if (relay->exclude != NULL && (has_migrated || tk_now_us() >= last.excluded_us))
+		note_excluded_tables(relay);
+	if (state.messages != last.messages)
+		(void) tk_relay_query("SELECT kafka.relay_forget_streamed($1::pg_snapshot)", TK_ARGS(survey.snapshot));
 	tk_relay_commit();
+
+	keep_text(&last.snapshot, survey.snapshot);
+	keep_text(&last.checksum, survey.checksum);
 	last.messages = state.messages;
-	last.due_us = tk_deadline_in(Max(SURVEY_MS, PAUSE_FACTOR * Min(last.took_ms[0], last.took_ms[1])));
+	plan_next_survey(&survey);
 	if (has_queued)
 		tk_send_heartbeat();
 }

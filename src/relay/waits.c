@@ -174,14 +174,14 @@ tk_poll_arrival(TkArrival *arrival)
 }
 
 /*
- * Also waits until the source has described each table whose description the relay has only inferred.  An inferred
+ * Also waits until a survey has described each table whose description the relay has only inferred.  An inferred
  * description lacks what no Relation message shows, such as a dropped NOT NULL.
  */
 static bool
 await_doubts(Wait *wait)
 {
 	const char *find = "SELECT FROM kafka.relay_table t WHERE obstacle IS NULL AND failure IS NULL "
-	"AND (doubt IS NOT NULL OR " TK_AWAITS_MODE " OR description ? 'reading') LIMIT 1";
+	"AND (doubt IS NOT NULL OR " TK_AWAITS_MODE " OR NOT description ? 'digest') LIMIT 1";
 	TkRelayState state;
 
 	do

@@ -7,7 +7,7 @@
 -- that is gone has no row.  ../receiver/describe_tables.sql makes descriptions of these facts.
 --
 -- The query reads only catalogs.  It locks no table of the application, and takes no transaction id.  If it gets a new
--- fact, catalog_versions.sql must notice when that fact changes.
+-- fact, catalog_versions.sql and catalog_checksum.sql must notice when that fact changes.
 WITH RECURSIVE reached (is_type, id) AS (
 	SELECT false, unnest($1::oid[])
 	UNION
@@ -180,7 +180,8 @@ SELECT 'table' || r.id, to_json(f) FROM reached r, LATERAL (
 			WITH RECURSIVE tree (id) AS (
 				SELECT c.oid
 				UNION ALL
-				SELECT i.* FROM tree, LATERAL (SELECT inhrelid FROM pg_inherits WHERE inhparent = tree.id ORDER BY 1) i)
+				SELECT i.* FROM tree, LATERAL (
+					SELECT unnest(ARRAY(SELECT inhrelid FROM pg_inherits WHERE inhparent = tree.id)) ORDER BY 1) i)
 			SELECT id FROM tree WHERE (SELECT relkind FROM pg_class WHERE oid = tree.id) = 'r' LIMIT 1) END
 		OFFSET 0) h (holder)
 	WHERE c.oid = r.id OFFSET 0) f

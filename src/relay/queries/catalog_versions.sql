@@ -48,7 +48,7 @@ WITH RECURSIVE chosen (id) AS (
 				AND conrelid = t.id AND contype = 'n'),
 
 			-- The text of a default changes with the names of the user's functions and types in it.
-			ARRAY(SELECT concat(xmin, CASE WHEN adbin::text ~ ' :(?!constlen)\w+ \d{5}' AND adbin::text !~ '\{VAR '
+			ARRAY(SELECT concat(xmin, CASE WHEN adbin::text ~ '(id|type|no) \d{5}' AND strpos(adbin::text, '{VAR ') = 0
 					THEN pg_get_expr(adbin, 0) END)
 				FROM pg_attrdef WHERE a.has_defaults AND adrelid = t.id),
 
@@ -58,8 +58,8 @@ WITH RECURSIVE chosen (id) AS (
 					WITH RECURSIVE tree (id) AS (
 						SELECT t.id
 						UNION ALL
-						SELECT p.* FROM tree,
-							LATERAL (SELECT inhrelid FROM pg_inherits WHERE inhparent = tree.id ORDER BY 1) p)
+						SELECT p.* FROM tree, LATERAL (
+							SELECT unnest(ARRAY(SELECT inhrelid FROM pg_inherits WHERE inhparent = tree.id)) ORDER BY 1) p)
 					SELECT id FROM tree WHERE (SELECT relkind FROM pg_class WHERE oid = tree.id) = 'r' LIMIT 1))) END)
 			AS shape
 	FROM tables t,

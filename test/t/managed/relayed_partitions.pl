@@ -93,7 +93,7 @@ catch_up($relay);
 my @reads = map {
 	query($source, "CREATE TABLE new_$_ (id int PRIMARY KEY); INSERT INTO guests VALUES ($_)");
 	catch_up($relay);
-	scalar logged($source, qr/'has_triggers'/);
+	scalar logged($source, qr/EXECUTE table_history/);
 } 1 .. 3;
 query($source, q(ALTER SYSTEM RESET log_statement; SELECT pg_reload_conf()));
 is("@reads", '1 1 1', 'a table with a hidden column is described once, and not again for each new table');
