@@ -25,10 +25,17 @@ extern void tk_keep_watch(void);
 /* Sends a heartbeat now, and shows the state that the source reports with it. */
 extern void tk_send_heartbeat(void);
 
-/* Has the last heartbeat found that the stream can flow?  That the source has this relay's functions and publications? */
+/*
+ * Returns the number of the last heartbeat that was sent.  Once the apply worker has applied a heartbeat with this number
+ * or a greater one, the stream has passed all that the source's snapshots from before the sending have seen.
+ */
+extern int64 tk_last_heartbeat(void);
+
+/*
+ * Has the last heartbeat found that the stream can flow?  That the source has this relay's functions and publications?
+ */
 extern bool tk_is_stream_intact(void);
 extern bool tk_has_source_objects(void);
-extern int64 tk_last_heartbeat(void);
 
 /* Names the transaction that keeps the next comparison from beginning, for the state; NULL: none. */
 extern void tk_show_relay_wait(const char *transaction);

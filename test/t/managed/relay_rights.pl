@@ -66,7 +66,7 @@ set_failpoint($relay, 'relay-ranges-read:wait');
 query($source, 'ALTER TABLE indexed ALTER v TYPE text USING v || $$$$');
 wait_until { logged($relay, qr/fail-point "relay-ranges-read" waits/) } 'the comparison';
 my $function = query($source, q(SELECT oid::regproc FROM pg_proc WHERE proname ~ '^read_as'));
-like(try_sql($source, "SET ROLE writer; SELECT FROM $function(0, '{}', '{}'::int[]) r (n int)"),
+like(try_sql($source, "SET ROLE writer; SELECT FROM $function('SELECT 1', '{}'::int[], 0) r (n int)"),
 	qr/permission denied/, "no other role may call the function of the table's owner");
 query($source, "SET ROLE app; ALTER FUNCTION $function SECURITY INVOKER SET role = app");
 set_failpoint($relay, '');
@@ -93,7 +93,7 @@ like(relay_becomes($relay, qr/^failed\|the source has no schema/, 'a missing sch
 query($source, <<'SQL');
 SET ROLE app;
 CREATE SCHEMA kafka_relay_rr;
-CREATE FUNCTION kafka_relay_rr.beat(uuid) RETURNS bigint LANGUAGE sql RETURN tell();
+CREATE FUNCTION kafka_relay_rr.repeat(text, oid) RETURNS bigint LANGUAGE sql RETURN tell();
 CREATE VIEW kafka_relay_rr.heartbeat AS SELECT gen_random_uuid() AS relay WHERE tell() = 0;
 SQL
 my $hint = relay_becomes($relay, qr/^failed\|.*but to role app/, "the relay doesn't use another role's schema");
