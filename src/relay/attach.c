@@ -69,7 +69,7 @@
 
 static const char message_shapes[] =
 #include "relay/queries/message_shapes.inc"
-;
+		   ;
 
 /* The source's catalog as of one position of the stream */
 typedef struct Catalog

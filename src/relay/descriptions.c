@@ -30,15 +30,15 @@
 
 static const char catalog_facts[] =
 #include "relay/queries/catalog_facts.inc"
-;
+		   ;
 
 static const char catalog_versions[] =
 #include "relay/queries/catalog_versions.inc"
-;
+		   ;
 
 static const char table_history[] =
 #include "relay/queries/table_history.inc"
-;
+		   ;
 
 /* The digests that this process has last read for a table, and the versions to which they belong */
 typedef struct KnownDigests

@@ -3,7 +3,8 @@
  *	  Computes the stored generated columns that the stream of a source before version 18 lacks.
  *
  * The description of such a column has its expression as a "formula", in which the source's numbers of columns stand
- * for their names.  Only an expression with the same result on each server becomes one (receiver/describe_formulas.sql).
+ * for their names.  Only an expression with the same result on each server becomes one
+ * (receiver/describe_formulas.sql).
  *
  * But a formula is data from another server, and the relay evaluates it as a superuser.  So two guards accept only
  * immutable built-in functions of some plain types.  The first one checks the raw parse tree, because the analysis

@@ -76,11 +76,11 @@
 
 static const char catalog_checksum[] =
 #include "relay/queries/catalog_checksum.inc"
-;
+		   ;
 
 static const char excluded_tables[] =
 #include "relay/queries/excluded_tables.inc"
-;
+		   ;
 
 /* What a survey has read at the source */
 typedef struct Survey
@@ -192,8 +192,8 @@ check_for_migration(Survey *survey)
 }
 
 /*
- * Reads the versions, and in the same snapshot the facts about the stale objects.  The checksum must be of that snapshot
- * too.  An older one would hide the DROP of a table that was created in between.
+ * Reads the versions, and in the same snapshot the facts about the stale objects.  The checksum must be of that
+ * snapshot too.  An older one would hide the DROP of a table that was created in between.
  */
 static void
 read_catalog(Survey *survey)

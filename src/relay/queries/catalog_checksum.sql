@@ -1,8 +1,8 @@
 -- catalog_checksum.sql
 --	  Returns a number that changes with each migration in the database.
 --
--- It sums a hash of the transactions that have written the rows of all catalogs on which a description depends.  That is
--- much cheaper than catalog_versions.sql, because each catalog is read once.  Temporary tables don't count.
+-- It sums a hash of the transactions that have written the rows of all catalogs on which a description depends.  That
+-- is much cheaper than catalog_versions.sql, because each catalog is read once.  Temporary tables don't count.
 WITH passing AS (SELECT oid, reltype FROM pg_class WHERE relpersistence = 't')
 SELECT sum(hashtextextended(xmin::text, 0)) FROM (
 	SELECT xmin FROM pg_class WHERE oid >= 16384 AND relpersistence <> 't'

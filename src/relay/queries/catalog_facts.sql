@@ -3,8 +3,8 @@
 --
 -- $1 has the OIDs of the tables, and $2 those of the types.  $3 has the relay's patterns and options as JSON.
 --
--- Each row has a key and a JSON object: "table16384", "type23", or "source" for the facts about the database.  An object
--- that is gone has no row.  ../receiver/describe_tables.sql makes descriptions of these facts.
+-- Each row has a key and a JSON object: "table16384", "type23", or "source" for the facts about the database.  An
+-- object that is gone has no row.  ../receiver/describe_tables.sql makes descriptions of these facts.
 --
 -- The query reads only catalogs.  It locks no table of the application, and takes no transaction id.  If it gets a new
 -- fact, catalog_versions.sql and catalog_checksum.sql must notice when that fact changes.
@@ -131,7 +131,8 @@ SELECT 'table' || r.id, to_json(f) FROM reached r, LATERAL (
 
 		-- For an expression, "name" is that of its first column.
 		ARRAY(SELECT to_json(x) FROM (
-			SELECT p.partstrat AS strategy, k.number = 0 AS is_expression, a.attname AS name, a.atttypid::bigint AS type,
+			SELECT p.partstrat AS strategy, k.number = 0 AS is_expression, a.attname AS name,
+				a.atttypid::bigint AS type,
 				(SELECT opcdefault FROM pg_opclass WHERE oid = k.class) AS has_default_class,
 				(SELECT collisdeterministic FROM pg_collation WHERE oid = k.collation) AS is_deterministic
 			FROM pg_partitioned_table p

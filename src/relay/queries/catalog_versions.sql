@@ -4,7 +4,8 @@
 -- A version is a hash of the transactions that have written the catalog rows which catalog_facts.sql reads.  So while
 -- the version stays the same, the description does too.  A row that is deleted changes the hash like one that is added.
 --
--- $1 has the OIDs of the tables.  If it is null, the result has all tables that the relay may want, and their ancestors.
+-- $1 has the OIDs of the tables.  If it is null, the result has all tables that the relay may want, and their
+-- ancestors.
 -- $2 has the OIDs of the types.  $3 has the relay's patterns and options as JSON.
 WITH RECURSIVE chosen (id) AS (
 	SELECT unnest($1::oid[])
@@ -59,13 +60,15 @@ WITH RECURSIVE chosen (id) AS (
 						SELECT t.id
 						UNION ALL
 						SELECT p.* FROM tree, LATERAL (
-							SELECT unnest(ARRAY(SELECT inhrelid FROM pg_inherits WHERE inhparent = tree.id)) ORDER BY 1) p)
+							SELECT unnest(ARRAY(SELECT inhrelid FROM pg_inherits WHERE inhparent = tree.id))
+							ORDER BY 1) p)
 					SELECT id FROM tree WHERE (SELECT relkind FROM pg_class WHERE oid = tree.id) = 'r' LIMIT 1))) END)
 			AS shape
 	FROM tables t,
 		LATERAL (SELECT xmin AS writer, relname, relnamespace, relkind, relpersistence, relhassubclass FROM pg_class
 			WHERE oid = t.id OFFSET 0) c,
-		LATERAL (SELECT array_agg(inhparent), array_agg(xmin) FROM pg_inherits WHERE inhrelid = t.id) i (parents, writers),
+		LATERAL (SELECT array_agg(inhparent), array_agg(xmin)
+			FROM pg_inherits WHERE inhrelid = t.id) i (parents, writers),
 		LATERAL (SELECT array_agg(xmin), array_agg(atttypid) FILTER (WHERE atttypid >= 16384), bool_or(atthasdef)
 			FROM pg_attribute WHERE attrelid = t.id AND attnum > 0) a (writers, types, has_defaults)
 
@@ -99,7 +102,8 @@ WITH RECURSIVE chosen (id) AS (
 			SELECT concat(t.xmin, (SELECT nspname FROM pg_namespace WHERE oid = t.typnamespace),
 				ARRAY(SELECT xmin FROM pg_enum WHERE enumtypid = t.oid),
 				ARRAY(SELECT xmin FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0),
-				ARRAY(SELECT xmin FROM pg_depend WHERE classid = 'pg_type'::regclass AND objid = t.oid AND deptype = 'e'))
+				ARRAY(SELECT xmin FROM pg_depend
+					WHERE classid = 'pg_type'::regclass AND objid = t.oid AND deptype = 'e'))
 			FROM pg_type t WHERE t.oid = part OFFSET 0) w (writers)
 		GROUP BY 1) g (whole, version)
 

@@ -16,5 +16,6 @@ SELECT jsonb_object_agg(id, (
 	FROM pg_attribute a, LATERAL (SELECT age(a.xmin) BETWEEN 0 AND age(s.catalog_xmin)) r (is_recent)
 	WHERE attrelid = id AND attnum > 0))
 FROM unnest($1::oid[]) id, pg_replication_slots s,
-	(SELECT (SELECT to_jsonb(p) ->> 'pubgencols' FROM pg_publication p WHERE pubname = 'kafka_relay_NAME_all0')) g (streamed)
+	(SELECT (SELECT to_jsonb(p) ->> 'pubgencols' FROM pg_publication p
+		WHERE pubname = 'kafka_relay_NAME_all0')) g (streamed)
 WHERE slot_name = 'kafka_relay_NAME'

@@ -39,7 +39,8 @@ BEGIN
 		OR symbol IN ('text_substr', 'text_substr_no_len', 'extract_date', 'extract_timestamp', 'timestamp_trunc')
 		OR (is_in_c AND symbol IN ('lower', 'upper', 'text_lt', 'text_le', 'text_gt', 'text_ge')))) IS TRUE;
 END $$;
-COMMENT ON FUNCTION kafka.relay_is_portable_function(jsonb, boolean) IS 'internal: whether a formula may call a function';
+COMMENT ON FUNCTION kafka.relay_is_portable_function(jsonb, boolean) IS
+'internal: whether a formula may call a function';
 
 -- The OIDs below 10000 are the same on all servers.  The collation 100 is the database's, 950 is C, and 951 is POSIX.
 -- Some names of nodes differ between versions.
@@ -48,8 +49,10 @@ LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	tree text := generation ->> 'tree';
 	types oid[] := ARRAY(
-		SELECT coalesce((SELECT nullif(typelem, 0) FROM pg_type WHERE oid = id::oid AND id < 10000 AND typlen = -1), id::oid)
-		FROM unnest(kafka.relay_list_field_values(tree, '(?:var|const|\w*result|case|coalesce|minmax)type|array_typeid')) id
+		SELECT coalesce((SELECT nullif(typelem, 0) FROM pg_type WHERE oid = id::oid AND id < 10000 AND typlen = -1),
+			id::oid)
+		FROM unnest(kafka.relay_list_field_values(tree,
+			'(?:var|const|\w*result|case|coalesce|minmax)type|array_typeid')) id
 		WHERE id <> 0);
 	is_in_c boolean := kafka.relay_list_field_values(tree, 'inputcollid')
 		<@ CASE WHEN facts #> '{source, is_in_c}' = 'true' THEN '{0, 100, 950, 951}' ELSE '{0, 950, 951}' END::bigint[];
@@ -58,7 +61,8 @@ BEGIN
 			'RELABELTYPE|COERCEVIAIO|(CASE|COALESCE|MINMAX|ARRAY|COLLATE)(EXPR)?|(CASE)?WHEN|(NULL|BOOLEAN)TEST) )')
 		AND types <@ '{bool, int2, int4, int8, float4, float8, numeric, text, varchar, bpchar, bytea, uuid, date, time,
 			timestamp, timestamptz, interval, json, jsonb}'::regtype[]::oid[]
-		AND (facts #>> '{source, encoding}' = 'UTF8' OR NOT types && '{text, varchar, bpchar, json, jsonb}'::regtype[]::oid[])
+		AND (facts #>> '{source, encoding}' = 'UTF8'
+			OR NOT types && '{text, varchar, bpchar, json, jsonb}'::regtype[]::oid[])
 
 		-- Settings decide how values of these types are printed.
 		AND NOT (tree ~ '\{COERCEVIAIO ' AND types && '{float4, float8, bytea, interval}'::regtype[]::oid[])

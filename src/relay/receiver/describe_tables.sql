@@ -70,7 +70,8 @@ BEGIN
 			'columns', encode(substr(sha256(string_agg(written, '' ORDER BY number)), 1, 12), 'base64'),
 			'versions', string_agg(encode(substr(sha256(coalesce(default_id, written)), 1, 6), 'base64'), ''
 				ORDER BY number),
-			'keys', (SELECT jsonb_agg(id ORDER BY id) FROM jsonb_path_query(t, '$.indexes[*] ? (@.is_unique == true).oid') id),
+			'keys', (SELECT jsonb_agg(id ORDER BY id)
+				FROM jsonb_path_query(t, '$.indexes[*] ? (@.is_unique == true).oid') id),
 			'publication', CASE WHEN membership -> 'sends_truncate' = 'true' THEN membership -> 'writer' END,
 			'old_file', nullif(t -> 'indexes' <> '[]' OR t -> 'toast' <> '0', false)))
 		FROM jsonb_to_recordset(t -> 'attributes') a (number integer, written bytea, default_id bytea));
@@ -95,14 +96,15 @@ BEGIN
 	RETURN jsonb_build_array(owner -> 'name', publisher -> 'rolname', format(CASE
 		WHEN owner -> 'is_inherited' = 'true' THEN 'At the source, run GRANT USAGE ON SCHEMA %3$I TO %2$I.'
 		WHEN owner -> 'is_locked_out' = 'true'
-			THEN 'Role %1$I has rds_iam, so the password of %2$I would stop working if it became a member. At the source, '
-				|| reassigning
+			THEN 'Role %1$I has rds_iam, so the password of %2$I would stop working if it became a member. '
+				'At the source, ' || reassigning
 		WHEN has_grant_options AND publisher -> 'rolcreaterole' = 'true' AND owner -> 'is_grantable' = 'false'
 			THEN granting || ' If that is denied, ' || reassigning
 		ELSE granting END,
 		owner ->> 'name', publisher ->> 'rolname', t ->> 'schema', left(owner ->> 'name', 56) || '_tables'));
 END $$;
-COMMENT ON FUNCTION kafka.relay_describe_foreign_owner(jsonb, jsonb) IS 'internal: why the source can''t publish a table';
+COMMENT ON FUNCTION kafka.relay_describe_foreign_owner(jsonb, jsonb) IS
+'internal: why the source can''t publish a table';
 
 -- Returns the fields of a table's description on its replica identity and its publication.
 CREATE FUNCTION kafka.relay_describe_publishing(facts jsonb, t jsonb, membership jsonb) RETURNS jsonb
@@ -119,11 +121,13 @@ BEGIN
 		'awaits_identity', nullif(kafka.relay_awaits_identity(facts, t), false),
 		'provisional', nullif(t ->> 'identity' IN ('f', 'i') AND kafka.relay_has_identity_note(facts, t, 'p')
 			AND kafka.relay_has_identity_note(facts, t, t ->> 'identity'), false),
-		'generated_identity', nullif(identity = 'f' AND t ->> 'kind' = 'r' AND kafka.relay_forbids_full(facts, t), false),
+		'generated_identity',
+			nullif(identity = 'f' AND t ->> 'kind' = 'r' AND kafka.relay_forbids_full(facts, t), false),
 		'foreign_owner', CASE WHEN membership IS NULL AND t -> 'foreign_owner' <> 'null'
 			THEN kafka.relay_describe_foreign_owner(facts, t) END);
 END $$;
-COMMENT ON FUNCTION kafka.relay_describe_publishing(jsonb, jsonb, jsonb) IS 'internal: how the source publishes a table';
+COMMENT ON FUNCTION kafka.relay_describe_publishing(jsonb, jsonb, jsonb) IS
+'internal: how the source publishes a table';
 
 -- Returns the descriptions of a table's types, and then that of the table.  No row: the table is gone.
 --

@@ -25,7 +25,8 @@ BEGIN
 	THEN
 		RETURN jsonb_build_object('oid', id::bigint);
 	END IF;
-	RETURN jsonb_strip_nulls(jsonb_build_object('schema', t -> 'schema', 'name', t -> 'name', 'extension', t -> 'extension'));
+	RETURN jsonb_strip_nulls(
+		jsonb_build_object('schema', t -> 'schema', 'name', t -> 'name', 'extension', t -> 'extension'));
 END $$;
 COMMENT ON FUNCTION kafka.relay_refer_to_type(jsonb, oid) IS 'internal: how a description names a type';
 
@@ -38,10 +39,11 @@ BEGIN
 	RETURN QUERY
 	SELECT a.number, a.name, a.type, a.typmod, a.not_null, a.missing, a.expression, a.generated,
 		CASE WHEN a.generated <> '' THEN ARRAY(
-			SELECT n FROM unnest(kafka.relay_list_field_values(a.generation ->> 'tree', 'varattno')) n WHERE n >= 0) END,
+			SELECT n FROM unnest(kafka.relay_list_field_values(a.generation ->> 'tree', 'varattno')) n
+			WHERE n >= 0) END,
 		f.formula, a.generated = '' OR f.formula IS NOT NULL OR kafka.relay_is_streamed(facts, a.generated)
-	FROM jsonb_to_recordset(t -> 'attributes') a (number smallint, name text, type oid, typmod integer, not_null boolean,
-			missing text, expression text, generated text, generation jsonb, is_dropped boolean),
+	FROM jsonb_to_recordset(t -> 'attributes') a (number smallint, name text, type oid, typmod integer,
+			not_null boolean, missing text, expression text, generated text, generation jsonb, is_dropped boolean),
 		LATERAL (SELECT CASE a.generated WHEN 's' THEN kafka.relay_find_formula(facts, a.generation) END
 			OFFSET 0) f (formula)
 	WHERE NOT a.is_dropped;
@@ -81,7 +83,8 @@ BEGIN
 			'unpublished', jsonb_object_agg(name, input_names)
 				FILTER (WHERE generated = 's' AND kafka.relay_has_option(facts, 'generated_columns', '[true]'))))
 		FROM attributes g, to_jsonb(ARRAY(
-			SELECT i.name FROM attributes i WHERE i.is_copied AND i.number = ANY (g.inputs) ORDER BY i.number)) input_names
+			SELECT i.name FROM attributes i WHERE i.is_copied AND i.number = ANY (g.inputs) ORDER BY i.number))
+			input_names
 		WHERE NOT is_copied);
 END $$;
 COMMENT ON FUNCTION kafka.relay_describe_generated(jsonb, jsonb) IS 'internal: the generated columns that a copy lacks';

@@ -69,7 +69,8 @@ BEGIN
 	RETURN (names ->> 'note' = note ->> 'oid' OR names -> 'name' = t -> 'name') IS TRUE
 		AND kafka.relay_is_excluded(facts, names ->> 'root');
 END $$;
-COMMENT ON FUNCTION kafka.relay_has_left_excluded(jsonb, jsonb) IS 'internal: whether an excluded table had this partition';
+COMMENT ON FUNCTION kafka.relay_has_left_excluded(jsonb, jsonb) IS
+'internal: whether an excluded table had this partition';
 
 -- Is the table a partition of an excluded root?  A root that has got such a name by a RENAME is still published, and
 -- doesn't count.
@@ -108,7 +109,8 @@ BEGIN
 	RETURN t -> 'is_matched' = 'true' OR (kafka.relay_has_option(facts, 'children', '[true]')
 		AND t ->> 'schema' <> '_timescaledb_internal'
 		AND NOT kafka.relay_is_excluded(facts, concat(t ->> 'schema', '.', t ->> 'name'))
-		AND EXISTS (SELECT FROM jsonb_array_elements_text(t -> 'parents') p WHERE kafka.relay_is_wanted(facts, p::oid)));
+		AND EXISTS (SELECT FROM jsonb_array_elements_text(t -> 'parents') p
+			WHERE kafka.relay_is_wanted(facts, p::oid)));
 END $$;
 COMMENT ON FUNCTION kafka.relay_is_wanted(jsonb, oid) IS 'internal: whether the relay wants a table of the source';
 
@@ -190,8 +192,8 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_has_identity_note(jsonb, jsonb, text) IS 'internal: how a table has got its identity';
 
--- Returns the index that suits best as the replica identity, or NULL.  The present index is preferred, so that keys stay
--- the same, and then one that all partitions have.  takes_any: also other indexes than that and the primary key.
+-- Returns the index that suits best as the replica identity, or NULL.  The present index is preferred, so that keys
+-- stay the same, and then one that all partitions have.  takes_any: also other indexes than that and the primary key.
 CREATE FUNCTION kafka.relay_find_best_index(facts jsonb, t jsonb, takes_any boolean) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN

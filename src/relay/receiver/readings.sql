@@ -51,7 +51,8 @@ COMMENT ON FUNCTION kafka.relay_sees_streamed(pg_snapshot, bigint) IS 'internal:
 CREATE FUNCTION kafka.relay_forget_streamed(snapshot pg_snapshot) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	oldest pg_snapshot := (SELECT r.snapshot::pg_snapshot FROM kafka.relay_reading r WHERE NOT is_discarded ORDER BY place LIMIT 1);
+	oldest pg_snapshot := (
+		SELECT r.snapshot::pg_snapshot FROM kafka.relay_reading r WHERE NOT is_discarded ORDER BY place LIMIT 1);
 BEGIN
 	DELETE FROM kafka.relay_streamed WHERE source_oid = ANY (ARRAY(
 		SELECT source_oid FROM kafka.relay_streamed WHERE kafka.relay_sees_streamed(coalesce(oldest, snapshot), xid)
@@ -59,14 +60,15 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_forget_streamed(pg_snapshot) IS 'internal: deletes old notes on the stream';
 
--- Discards all readings, because the relay may have other patterns, another stream or another source now.  A source that
--- was restored may never see the noted transactions.  The rows that the apply worker is following stay.
+-- Discards all readings, because the relay may have other patterns, another stream or another source now.  A source
+-- that was restored may never see the noted transactions.  The rows that the apply worker is following stay.
 CREATE FUNCTION kafka.relay_discard_readings() RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	UPDATE kafka.relay_reading SET is_discarded = true, is_overdue = true
 	WHERE place IN (SELECT place FROM kafka.relay_reading WHERE NOT is_discarded FOR UPDATE SKIP LOCKED);
 
-	DELETE FROM kafka.relay_streamed WHERE source_oid IN (SELECT source_oid FROM kafka.relay_streamed FOR UPDATE SKIP LOCKED);
+	DELETE FROM kafka.relay_streamed
+	WHERE source_oid IN (SELECT source_oid FROM kafka.relay_streamed FOR UPDATE SKIP LOCKED);
 $$;
 COMMENT ON FUNCTION kafka.relay_discard_readings() IS 'internal: has the next survey read all queued objects again';
 
@@ -78,11 +80,12 @@ BEGIN
 		WITH RECURSIVE line (id) AS (
 			SELECT unnest(ids)
 			UNION
-			SELECT parent::oid FROM line,
-				jsonb_array_elements_text((SELECT description -> 'parents' FROM kafka.relay_table WHERE source_oid = id)) parent)
+			SELECT parent::oid FROM line, jsonb_array_elements_text((
+				SELECT description -> 'parents' FROM kafka.relay_table WHERE source_oid = id)) parent)
 		TABLE line);
 END $$;
-COMMENT ON FUNCTION kafka.relay_list_copied_ancestry(oid[]) IS 'internal: some tables and the ancestors of their copies';
+COMMENT ON FUNCTION kafka.relay_list_copied_ancestry(oid[]) IS
+'internal: some tables and the ancestors of their copies';
 
 -- Discards the rows of a reading that could undo what the stream has brought.  A row is tied to the ancestors of its
 -- table on both sides, and to the copy that has the table's new name.  So a tree, or a swap of names, is discarded as a
@@ -90,8 +93,8 @@ COMMENT ON FUNCTION kafka.relay_list_copied_ancestry(oid[]) IS 'internal: some t
 CREATE FUNCTION kafka.relay_discard_outdated(reading bigint) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	seen pg_snapshot := (SELECT snapshot::pg_snapshot FROM kafka.relay_reading WHERE heartbeat = reading AND NOT is_discarded
-		ORDER BY place LIMIT 1);
+	seen pg_snapshot := (SELECT snapshot::pg_snapshot FROM kafka.relay_reading
+		WHERE heartbeat = reading AND NOT is_discarded ORDER BY place LIMIT 1);
 	outdated oid[] := kafka.relay_list_copied_ancestry(ARRAY(
 		SELECT source_oid FROM kafka.relay_streamed WHERE NOT kafka.relay_sees_streamed(seen, xid)));
 	has_discarded boolean := false;
@@ -101,7 +104,8 @@ BEGIN
 			SELECT place, kafka.relay_list_copied_ancestry(ancestry || ARRAY(
 				SELECT source_oid FROM kafka.relay_table WHERE "table" = (
 					SELECT oid FROM pg_class WHERE relname = (message #>> '{descriptions, -1, name}')::name
-						AND relnamespace = to_regnamespace(quote_ident(message #>> '{descriptions, -1, schema}'))))) AS ids
+						AND relnamespace = to_regnamespace(quote_ident(message #>> '{descriptions, -1, schema}')))))
+				AS ids
 			FROM kafka.relay_reading WHERE heartbeat = reading AND NOT is_discarded
 		), discarded AS (
 			UPDATE kafka.relay_reading r SET is_discarded = true FROM tied
@@ -124,13 +128,15 @@ DECLARE
 BEGIN
 	FOR step IN
 		WITH taken AS (DELETE FROM kafka.relay_reading WHERE place IN (SELECT unnest(places)) RETURNING *)
-		SELECT place, kind, message, message #> '{descriptions, -1}' AS received FROM taken WHERE message ? 'descriptions'
+		SELECT place, kind, message, message #> '{descriptions, -1}' AS received
+		FROM taken WHERE message ? 'descriptions'
 		UNION ALL
 		SELECT min(place), kind, message - list || jsonb_build_object(list, jsonb_agg(source_oid::bigint)), NULL
 		FROM taken, concat('dropped_', kind, 's') list WHERE message ? list GROUP BY kind, list, message - list
 		ORDER BY place
 	LOOP
-		UPDATE kafka.relay_table SET description = description || jsonb_build_object('stamps', step.received -> 'stamps')
+		UPDATE kafka.relay_table
+		SET description = description || jsonb_build_object('stamps', step.received -> 'stamps')
 		WHERE step.kind = 'table' AND source_oid = (step.received ->> 'oid')::oid
 			AND description -> 'digest' = step.received -> 'digest' AND description ? 'stamps'
 			AND kafka.relay_sign(description) <> kafka.relay_sign(step.received);
@@ -149,7 +155,8 @@ COMMENT ON FUNCTION kafka.relay_follow_reading(bigint, integer) IS 'internal: al
 CREATE FUNCTION kafka.relay_follow_readings(number bigint) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
-	room integer := current_setting('max_locks_per_transaction')::integer * current_setting('max_connections')::integer / 16;
+	room integer := current_setting('max_locks_per_transaction')::integer
+		* current_setting('max_connections')::integer / 16;
 	reading bigint;
 	present jsonb;
 BEGIN

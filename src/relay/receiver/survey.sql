@@ -78,9 +78,10 @@ BEGIN
 	RETURN ARRAY(
 		SELECT id FROM unnest(tables) id, concat('table', id) key
 		WHERE CASE WHEN known #> ARRAY[key, 'version'] = versions -> key OR NOT facts ? key THEN false
-			ELSE kafka.relay_needs_publishing(facts, id) OR facts #> ARRAY[key, 'is_schema_usable'] = 'false' AND EXISTS (
-				SELECT FROM kafka.relay_table
-				WHERE source_oid = id AND description -> 'schema' <> facts #> ARRAY[key, 'schema'] OFFSET 0) END
+			ELSE kafka.relay_needs_publishing(facts, id)
+				OR facts #> ARRAY[key, 'is_schema_usable'] = 'false' AND EXISTS (
+					SELECT FROM kafka.relay_table
+					WHERE source_oid = id AND description -> 'schema' <> facts #> ARRAY[key, 'schema'] OFFSET 0) END
 		ORDER BY cardinality(kafka.relay_list_ancestry(facts, id)), id);
 END $$;
 COMMENT ON FUNCTION kafka.relay_list_unpublished(jsonb, oid[], jsonb, jsonb) IS
@@ -94,7 +95,8 @@ CREATE FUNCTION kafka.relay_report_table(facts jsonb, id oid) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	snapshot pg_snapshot := facts #>> '{source, snapshot}';
-	dates jsonb := jsonb_build_object('snapshot', snapshot, 'xid', (pg_snapshot_xmax(snapshot)::text::bigint - 1)::text);
+	dates jsonb := jsonb_build_object('snapshot', snapshot,
+		'xid', (pg_snapshot_xmax(snapshot)::text::bigint - 1)::text);
 BEGIN
 	IF NOT kafka.relay_is_wanted(facts, id) THEN
 		RETURN jsonb_strip_nulls(jsonb_build_object('dropped_tables', ARRAY[id::bigint],
@@ -114,7 +116,8 @@ BEGIN
 		RETURN jsonb_build_object('dropped_types', ARRAY[id::bigint]);
 	END IF;
 	RETURN (
-		SELECT jsonb_build_object('descriptions', jsonb_agg(d || jsonb_build_object('altered', (d ->> 'oid')::oid = id)))
+		SELECT jsonb_build_object('descriptions',
+			jsonb_agg(d || jsonb_build_object('altered', (d ->> 'oid')::oid = id)))
 		FROM kafka.relay_describe_type(facts, id) d
 		WHERE d ->> 'is' = 'type' AND kafka.relay_refer_to_type(facts, id) ? 'oid' HAVING count(*) > 0);
 END $$;
@@ -155,7 +158,8 @@ BEGIN
 			ELSE kafka.relay_report_type(facts, id) END
 		FROM needed WHERE kind = 'type' OR kafka.relay_is_wanted(facts, id)
 	), queued AS (
-		INSERT INTO kafka.relay_reading (place, heartbeat, snapshot, kind, source_oid, ancestry, signature, message, is_overdue)
+		INSERT INTO kafka.relay_reading
+			(place, heartbeat, snapshot, kind, source_oid, ancestry, signature, message, is_overdue)
 		SELECT last_place + row_number() OVER (ORDER BY
 				CASE WHEN message ? 'dropped_tables' THEN 1 WHEN message ? 'dropped_types' THEN 4
 					WHEN kind = 'type' THEN 2 ELSE 3 END,
@@ -168,7 +172,8 @@ BEGIN
 		RETURNING true)
 	SELECT jsonb_object_agg(kind || id, jsonb_build_object(
 			'signature', CASE WHEN message IS NULL THEN expected ->> (kind || id) ELSE signature END,
-			'version', versions -> (kind || id), 'needs_publishing', kind = 'table' AND kafka.relay_needs_publishing(facts, id))),
+			'version', versions -> (kind || id),
+			'needs_publishing', kind = 'table' AND kafka.relay_needs_publishing(facts, id))),
 		EXISTS (TABLE queued)
 	INTO news, has_queued FROM stale;
 

@@ -78,6 +78,40 @@ ok(wait_until(sub { migrate('UPDATE later SET n = 3') eq '' }, 'the survey'), 'a
 migrate('DROP TABLE later');
 has_copies($relay, $source, 'a dropped table loses its copy');
 
+# Queued readings wait, as on a relay that lags, while a trigger raises the numbers of their heartbeats.
+sub count_readings { return query($relay, 'SELECT count(DISTINCT heartbeat) FROM kafka.relay_reading'); }
+
+query($relay, q(CREATE FUNCTION hold() RETURNS trigger LANGUAGE plpgsql AS
+	'BEGIN NEW.heartbeat := NEW.heartbeat + 1e17; RETURN NEW; END'));
+migrate(q(CREATE TYPE size AS ENUM ('s');
+	CREATE TABLE sizes (k size PRIMARY KEY, n int DEFAULT 1) PARTITION BY LIST (k)));
+catch_up($relay);
+query($relay, 'CREATE TRIGGER hold BEFORE INSERT ON kafka.relay_reading FOR EACH ROW EXECUTE FUNCTION hold()');
+migrate('ALTER TABLE notes ADD first int');
+wait_until { count_readings() == 1 } 'the reading';
+catch_up($relay);
+is(count_readings(), 1, 'a migration is queued once');
+migrate('ALTER TABLE notes ADD second int; UPDATE notes SET second = 7 WHERE id = 1');
+wait_until { query($relay, q(SELECT count(*) FROM notes n WHERE to_jsonb(n) @> '{"second": 7}')) } 'the change';
+migrate($_) foreach q(ALTER TYPE size ADD VALUE 'l'), q(CREATE TABLE sizes_l PARTITION OF sizes FOR VALUES IN ('l'));
+wait_until { query($relay, q(SELECT count(*) FROM kafka.relay_reading WHERE message::text ~ 'sizes_l')) } 'the readings';
+query($relay, 'BEGIN; DROP TRIGGER hold ON kafka.relay_reading;
+	UPDATE kafka.relay_reading SET heartbeat = heartbeat - 1e17; COMMIT');
+catch_up($relay);
+is(query($relay, q(SELECT second, (SELECT count(*) FROM pg_attribute WHERE attrelid = n.tableoid AND attisdropped)
+	FROM notes n WHERE id = 1)), '7|0', 'a reading does not drop a column that the stream has added since');
+is(query($relay, 'SELECT count(*) FROM sizes_l'), '0', 'a new label can be a bound at the same heartbeat');
+
+my $sizes = q(SELECT to_regtype('size'), description @? '$.columns.default', description -> 'partitions' <> '[]'
+	FROM kafka.relay_table WHERE "table" = 'sizes'::regclass);
+migrate('ALTER TABLE sizes ALTER n DROP DEFAULT; ALTER TABLE sizes DETACH PARTITION sizes_l');
+catch_up($relay);
+is(query($relay, $sizes), 'size|f|f', 'the survey finds a dropped default and a DETACH');
+migrate('DROP TABLE sizes, sizes_l; DROP TYPE size');
+catch_up($relay);
+is(query($relay, q(SELECT num_nonnulls(to_regtype('size'), to_regclass('sizes'), to_regclass('sizes_l')))), '0',
+	'the survey finds dropped tables and their dropped type');
+
 # The row has the former names, and the later catalog no longer shows that "note" was the hidden column.
 my %endings = (dropped => 'DROP note', both_dropped => 'DROP note, DROP email', renamed => 'RENAME note TO other');
 migrate("CREATE TABLE $_ (id int PRIMARY KEY, note text, email text)") foreach keys %endings;
