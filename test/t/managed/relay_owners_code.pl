@@ -6,6 +6,7 @@ use warnings;
 use ManagedSource;
 use Test::More;
 use TransactionalKafka;
+use Verify qw(verify);
 
 my $source = new_source('source', "log_statement = all\n");
 my $relay  = new_relay('relay');

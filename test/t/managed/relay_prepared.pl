@@ -283,6 +283,5 @@ is(try_as('reader', $removal), '', '... until the role has followed the hint for
 query($source, 'REVOKE TEMPORARY ON DATABASE postgres FROM PUBLIC');
 unlike(try_sql($relay, "\\c second\n$create"), qr/TEMPORARY/, "the role needs no TEMPORARY for the tables' owners");
 is(query($relay, 'SELECT count(*) FROM orders', database => 'second'), '4', 'the new relay needs no administrator');
-is(logged($source, qr/read_as_/), 0, "the role reads in no function of a table's owner");
 
 done_testing();

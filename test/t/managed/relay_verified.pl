@@ -115,7 +115,7 @@ $source->reload;
 wait_until { query($source, 'SHOW log_statement') eq 'all' } 'the setting';
 my $log_end = -s $source->logfile;
 query($relay, q(CALL kafka.verify('vy')));
-my %readers = map { $_ => 1 } slurp_file($source->logfile, $log_end) =~ /\[(\d+)\].*: COPY \(SELECT /g;
+my %readers = map { $_ => 1 } slurp_file($source->logfile, $log_end) =~ /\[(\d+)\].* COPY \(SELECT /g;
 
 # A read that meets its time limit costs its connection.
 delete @readers{ slurp_file($source->logfile, $log_end) =~ /\[(\d+)\].*ERROR: .*due to statement timeout/g };
@@ -176,7 +176,7 @@ my $call = background_sql($relay, q(CALL kafka.repair('vy', 'mixed', true)));
 await_phase($relay, 'reading the table');
 my %plans;
 wait_until { $plans{ query($source, q(SELECT max(query_start) FROM pg_stat_activity
-	WHERE application_name ~ 'kafka relay' AND query ~ 'has_blocks|^ROLLBACK' AND pid <> pg_backend_pid())) }++; keys %plans > 5 } 'several attempts to read';
+	WHERE query ~ 'horizon' AND pid <> pg_backend_pid())) }++; keys %plans > 5 } 'several attempts to read';
 is(query($relay, 'SELECT round FROM kafka.stat_progress_verify'), 1, 'a repair waits until the source shows a commit');
 query($source, 'ALTER SYSTEM RESET synchronous_standby_names');
 $source->reload;
