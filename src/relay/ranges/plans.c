@@ -32,16 +32,16 @@ PG_FUNCTION_INFO_V1(tk_relay_get_code_query);
 /* The first three are subqueries about the table wanted.id. */
 static const char read_facts[] =
 #include "relay/queries/read_facts.inc"
-;
+		   ;
 static const char read_state[] =
 #include "relay/queries/read_state.inc"
-;
+		   ;
 static const char owners_code[] =
 #include "relay/queries/owners_code.inc"
-;
+		   ;
 static const char create_reader[] =
 #include "relay/queries/create_reader.inc"
-;
+		   ;
 
 typedef struct FactsQuery
 {
