@@ -24,6 +24,12 @@ typedef void (*TkTick) (void);
 /* From this version on, a source's standbys can keep a copy of a slot. */
 #define TK_FAILOVER_SLOT_VERSION 170000
 
+/* An expression that names this run of the source's server, and the database.  A clone or a standby has another name. */
+#define TK_SERVER_NAME \
+	"(SELECT concat(extract(epoch FROM pg_postmaster_start_time()), ' ', oid) FROM pg_database " \
+	"WHERE datname = current_database())"
+#define TK_NAME_SERVER "SELECT " TK_SERVER_NAME
+
 /* The connection is closed with the current memory context at the latest.  tick may be NULL. */
 extern TkSource *tk_connect_source(const char *conninfo, TkLogin login, bool replication, TkTick tick);
 extern void tk_close_source(TkSource *source);
@@ -33,6 +39,10 @@ extern int	tk_source_pid(const TkSource *source);
 
 /* Without arguments, sql may have several statements.  Returns the rows of the last query among them. */
 extern TkTextRows tk_source_query(TkSource *source, const char *sql, int nargs, const char *const *args);
+
+/* Runs a query of the catalog that has arguments, on any connection.  It is planned only once for each name. */
+extern TkTextRows tk_query_catalog(TkSource *source, const char *name, const char *sql, int nargs,
+								   const char *const *args);
 
 /* After an error: rolls the transaction back, or closes the connection if a statement is still running. */
 extern void tk_abort_at_source(TkSource *source);

@@ -53,11 +53,11 @@
 	"SELECT current_user WHERE NOT coalesce((SELECT pg_has_role(nspowner, 'USAGE') FROM pg_namespace " \
 	"WHERE nspname = 'kafka_relay_NAME'), has_database_privilege(current_database(), 'CREATE'))"
 
-/* The objects of each version have the function beat(). */
+/* The objects of each version have the function repeat(). */
 #define FIND_OBJECTS \
 	"SELECT bool_and(has_schema_privilege(pronamespace, 'USAGE') AND has_function_privilege(oid, 'EXECUTE')), " \
 	"current_user, bool_or(proname = 'version') FROM pg_proc WHERE pronamespace = to_regnamespace($1) " \
-	"AND proname IN ('beat', 'version') HAVING bool_or(proname = 'beat')"
+	"AND proname IN ('repeat', 'version') HAVING bool_or(proname = 'repeat')"
 
 #define IS_PREPARED \
 	"SELECT FROM pg_proc WHERE oid = to_regproc('kafka_relay_NAME.claim') AND prosecdef " \
@@ -80,8 +80,8 @@
 	"-- administrator.  It creates the schema %s and event triggers.  The relay adds publications and a slot.\n" \
 	"BEGIN;\nSET LOCAL kafka_relay.settings = %s;\n\n%s"
 
-/* So many requests for descriptions share a round trip. */
-#define DESCRIPTIONS_MAX 50
+/* So many requests to publish a table share a round trip. */
+#define REQUESTS_MAX 50
 
 /* The Makefile turns each line of at_source/ into a string. */
 static const char *const script[] = {
@@ -130,15 +130,15 @@ tk_ask_source(TkSource *source, const TkRelay *relay, const char *sql, int nargs
 }
 
 void
-tk_ask_for_descriptions(TkSource *source, const TkRelay *relay, TkTextRows objects)
+tk_ask_for_publishing(TkSource *source, const TkRelay *relay, TkTextRows tables)
 {
 	StringInfo	sql = makeStringInfo();
 
-	for (int i = 0; i < objects.nrows; i++)
+	for (int i = 0; i < tables.nrows; i++)
 	{
-		appendStringInfo(sql, "BEGIN; SELECT kafka_relay_NAME.repeat(%s, %s); COMMIT; ",
-						 quote_literal_cstr(tk_text_at(objects, i, 0)), quote_literal_cstr(tk_text_at(objects, i, 1)));
-		if ((i + 1) % DESCRIPTIONS_MAX != 0 && i + 1 < objects.nrows)
+		appendStringInfo(sql, "BEGIN; SELECT kafka_relay_NAME.repeat('table', %s); COMMIT; ",
+						 quote_literal_cstr(tk_text_at(tables, i, 0)));
+		if ((i + 1) % REQUESTS_MAX != 0 && i + 1 < tables.nrows)
 			continue;
 		(void) tk_ask_source(source, relay, sql->data, TK_NO_ARGS);
 		resetStringInfo(sql);
