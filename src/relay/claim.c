@@ -6,9 +6,9 @@
  * and write notes.  A second relay of the same name may be a mistake, so it must prove that the first one is lost:
  *
  *	1. The slot stays free and no heartbeat is sent for WATCH_MS.  A relay sends heartbeats whenever it can reach its
- *	   source, even if its subscription is disabled, its apply worker fails, or its pipelines are paused.  Each heartbeat
- *	   changes the application_name of its connection, which all roles can see.  A relay of version 2.0 or earlier raises
- *	   the number in the table instead.
+ *	   source, even if its subscription is disabled, its apply worker fails, or its pipelines are paused.  Each
+ *	   heartbeat changes the application_name of its connection, which all roles can see.  A relay of version 2.0 or
+ *	   earlier raises the number in the table instead.
  *	2. A relay that is only down looks like a lost one.  So the new relay keeps the former id as the key "former" of
  *	   kafka.relay.adoption, and returns the claim if the former relay asks for it, or if the new relay is dropped.
  *
@@ -36,7 +36,7 @@
 /* With a relay's id this has 62 bytes, and so fits into application_name. */
 #define REQUEST "'transactional_kafka relay ' || $1"
 
-/* A sign of life has the first characters of the relay's id, and a digit.  Monitors keep a series for each such name. */
+/* A sign of life has the first characters of the relay's id, and a digit.  Monitors keep a series per name. */
 #define SIGN_OF_LIFE "transactional_kafka relay %.23s %d"
 #define SIGNS 3
 

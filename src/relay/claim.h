@@ -13,7 +13,7 @@
 /* Raises an error if a process at the source uses the slot. */
 extern void tk_require_free_slot(TkSource *source, const TkRelay *relay);
 
-/* Returns the next application_name of the supervisor's connection, by which other relays see that this one is alive. */
+/* Returns the next application_name of the supervisor's connection, which shows other relays that this one lives. */
 extern const char *tk_make_sign_of_life(const TkRelay *relay);
 
 /* Watches the relay that has the claim for some seconds, and raises an error if it is alive.  Changes nothing there. */

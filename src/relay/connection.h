@@ -24,7 +24,7 @@ typedef void (*TkTick) (void);
 /* From this version on, a source's standbys can keep a copy of a slot. */
 #define TK_FAILOVER_SLOT_VERSION 170000
 
-/* An expression that names this run of the source's server, and the database.  A clone or a standby has another name. */
+/* SQL that names this run of the source's server, and the database.  A clone or a standby has another name. */
 #define TK_SERVER_NAME \
 	"(SELECT concat(extract(epoch FROM pg_postmaster_start_time()), ' ', oid) FROM pg_database " \
 	"WHERE datname = current_database())"

@@ -113,9 +113,12 @@ void
 tk_queue_heartbeat(TkHeartbeat heartbeat, const char *server)
 {
 	TkRelayEntry *entry = tk_lock_relay_entry();
-	TkHeartbeats *sent = &entry->heartbeats;
+	TkHeartbeats *sent;
 	int			kept = 0;
 
+	if (entry == NULL)
+		return;
+	sent = &entry->heartbeats;
 	if (strcmp(sent->server, server) != 0)
 		sent->count = 0;
 	strlcpy(sent->server, server, sizeof(sent->server));

@@ -6,16 +6,16 @@
  *
  * A commit record is inserted before any snapshot sees its transaction, so the insert position after the snapshot is
  * late enough.  The flush position is not, because an asynchronous commit is visible before it is flushed.  But the
- * stream has only flushed WAL, and an idle server may leave its last records unflushed for 15 seconds.  So if the insert
- * position is after the flush position, an empty transaction commits, and the WAL writer flushes that within
+ * stream has only flushed WAL, and an idle server may leave its last records unflushed for 15 seconds.  So if the
+ * insert position is after the flush position, an empty transaction commits, and the WAL writer flushes that within
  * wal_writer_delay.
  *
  * While no transaction ends, the last fence still holds.  So an idle source gets no commit, and neither does one where
  * queries only prune pages.  A snapshot tells how many transactions have ended: xmax, less the running ones before it.
  * For example, 100:104:100,102 gives 102.
  *
- * On Aurora the insert position need not be a position of the stream.  There a transaction with an empty logical message
- * commits, which flushes all earlier commits, and the flush position is the fence.
+ * On Aurora the insert position need not be a position of the stream.  There a transaction with an empty logical
+ * message commits, which flushes all earlier commits, and the flush position is the fence.
  */
 #include "postgres.h"
 

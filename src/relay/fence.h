@@ -26,9 +26,9 @@ typedef struct TkFence
 } TkFence;
 
 /*
- * Moves the fence past the snapshot of "answer", which has TK_FENCE_COLUMNS from the column "first" on.  That may commit
- * an empty transaction on the connection.  With covers_messages the fence also comes after the logical messages that
- * were emitted outside transactions, except on Aurora.
+ * Moves the fence past the snapshot of "answer", which has TK_FENCE_COLUMNS from the column "first" on.  That may
+ * commit an empty transaction on the connection.  With covers_messages the fence also comes after the logical messages
+ * that were emitted outside transactions, except on Aurora.
  */
 extern void tk_move_fence(TkFence *fence, TkSource *source, TkTextRows answer, int first, bool covers_messages);
 

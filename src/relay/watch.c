@@ -4,8 +4,8 @@
  *
  * For a heartbeat the supervisor asks the source for a fence (fence.c), and queues that in shared memory.  The apply
  * worker commits the heartbeat when the stream has reached the fence (tap/heartbeats.c), and the relay then has all
- * transactions that were visible when it was sent.  The same query asks whether the slot, the publications and the event
- * triggers are intact.  It writes nothing.
+ * transactions that were visible when it was sent.  The same query asks whether the slot, the publications and the
+ * event triggers are intact.  It writes nothing.
  *
  * Numbers begin at the time of tk_now_us().  So they also grow from one supervisor to the next, and a session can go on
  * waiting for its number.
@@ -78,9 +78,9 @@
 /* The columns of that statement */
 enum
 {
-	CLAIM, SERVER, BEGUN_AT, CLOCK, POSITION, HAS_SLOT, SLOT_USER, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS, MAY_BE_SYNC,
-	HAS_TRIGGERS, DISABLED_TRIGGER, ARE_TRIGGERS_OFF, AWAITED_STANDBY, IS_STANDBY_ACTIVE, SENDER_WORKS, IS_REPLACED,
-	CONFIRMED, WAL_LIMIT, APPLICATION, FENCE
+	CLAIM, SERVER, BEGUN_AT, CLOCK, POSITION, HAS_SLOT, SLOT_USER, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS,
+	MAY_BE_SYNC, HAS_TRIGGERS, DISABLED_TRIGGER, ARE_TRIGGERS_OFF, AWAITED_STANDBY, IS_STANDBY_ACTIVE, SENDER_WORKS,
+	IS_REPLACED, CONFIRMED, WAL_LIMIT, APPLICATION, FENCE
 };
 
 TkSource   *tk_control = NULL;
@@ -162,8 +162,8 @@ tk_show_held_slot(const char *reason, TkDiagnosis diagnosis)
 }
 
 /*
- * Returns the reason, the hint and the kind of one right that the relay lacks on this table, or no row.  NULL stands for
- * all published tables, and for the right to replicate.  See receiver/rights.sql.
+ * Returns the reason, the hint and the kind of one right that the relay lacks on this table, or no row.  NULL stands
+ * for all published tables, and for the right to replicate.  See receiver/rights.sql.
  */
 static TkTextRows
 find_missing_right(const char *source_oid)

@@ -26,8 +26,8 @@ extern void tk_keep_watch(void);
 extern void tk_send_heartbeat(void);
 
 /*
- * Returns the number of the last heartbeat that was sent.  Once the apply worker has applied a heartbeat with this number
- * or a greater one, the stream has passed all that the source's snapshots from before the sending have seen.
+ * Returns the number of the last heartbeat that was sent.  Once the apply worker has applied a heartbeat with this
+ * number or a greater one, the stream has passed all that the source's snapshots from before the sending have seen.
  */
 extern int64 tk_last_heartbeat(void);
 

@@ -40,10 +40,10 @@ describe_heartbeat(const TkHeartbeat *heartbeat)
 {
 	StringInfo	json = makeStringInfo();
 
-	appendStringInfo(json, "{\"number\": " INT64_FORMAT ", \"claim\": " INT64_FORMAT ", \"at\": \"%s\", %s, \"server\": ",
+	appendStringInfo(json, "{\"number\": " INT64_FORMAT ", \"claim\": " INT64_FORMAT ", \"at\": \"%s\", ",
 					 heartbeat->number, heartbeat->claim,
-					 JsonEncodeDateTime(NULL, TimestampTzGetDatum(heartbeat->at), TIMESTAMPTZOID, NULL),
-					 tk_describe_witness(reached));
+					 JsonEncodeDateTime(NULL, TimestampTzGetDatum(heartbeat->at), TIMESTAMPTZOID, NULL));
+	appendStringInfo(json, "%s, \"server\": ", tk_describe_witness(reached));
 	escape_json(json, tk_streaming_server);
 	appendStringInfoChar(json, '}');
 	return json->data;

@@ -33,7 +33,6 @@
 #include "relay/tap/confirmation.h"
 #include "relay/tap/history.h"
 #include "relay/tap/upstream.h"
-#include "relay/tap/witness.h"
 #include "relay/trouble.h"
 
 /* A confirmation costs a flush of the relay's WAL, and maybe a transaction id. */
@@ -111,8 +110,8 @@ refuse_shorter_wal(void)
 }
 
 /* Without a slot the stream fails to start, and the supervisor says why. */
-XLogRecPtr
-tk_prove_history(WalReceiverConn *conn)
+bool
+tk_prove_history(WalReceiverConn *conn, XLogRecPtr *confirmed)
 {
 	TkTextRows	slot = tk_ask_walsender(conn, tk_fill_in_prefix(tk_tapped_relay, FIND_SLOT), 1);
 	TkTextRows	present = tk_ask_walsender(conn, "IDENTIFY_SYSTEM", 4);
@@ -123,9 +122,9 @@ tk_prove_history(WalReceiverConn *conn)
 	Fork		fork = {conn, tk_text_at(present, 0, 1), tk_text_at(stored, 0, 1), InvalidXLogRecPtr};
 
 	history = psprintf("%s.%s", tk_text_at(present, 0, 0), fork.present);
-	slot_position = tk_parse_lsn(tk_text_at(slot, 0, 0));
+	*confirmed = slot_position = tk_parse_lsn(tk_text_at(slot, 0, 0));
 	if (slot.nrows == 0)
-		return position;
+		return false;
 	if (stored.nrows > 0 && strcmp(tk_text_at(stored, 0, 0), tk_text_at(present, 0, 0)) != 0)
 		gap = "the source was upgraded, or is another cluster";
 	else if (stored.nrows > 0 && strcmp(fork.stored, fork.present) != 0)
@@ -142,7 +141,7 @@ tk_prove_history(WalReceiverConn *conn)
 		tk_refuse_if_restored(tk_tapped_relay);
 		gap = "the relay's slot has passed transactions that the relay lacks";
 	}
-	return tk_plan_replay(slot_position, position, gap == NULL);
+	return gap == NULL;
 }
 
 /*

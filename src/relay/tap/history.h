@@ -11,9 +11,9 @@
 
 /*
  * Both run in a transaction, before and after the start of the stream.  They may commit, and end the worker.  The first
- * one returns the position at which the stream must begin.
+ * one returns false if it has found a gap, and tells the slot's position.
  */
-extern XLogRecPtr tk_prove_history(WalReceiverConn *conn);
+extern bool tk_prove_history(WalReceiverConn *conn, XLogRecPtr *confirmed);
 extern void tk_adopt_history(void);
 
 /* The stream may lack transactions.  "why" completes a warning. */

@@ -327,8 +327,8 @@ needs_answer(void)
 }
 
 /*
- * A transaction that was read ahead must commit even if the connection has ended meanwhile.  During a replay (witness.c)
- * the feedback has no positions.  So the slot stays, and the walsender tells its position as soon as it has caught up.
+ * A transaction that was read ahead must commit even if the connection has ended meanwhile.  During a replay the
+ * feedback has no positions.  So the slot stays, and the walsender tells its position as soon as it has caught up.
  */
 void
 tk_send_feedback(WalReceiverConn *conn, const char *buffer, int len)

@@ -26,6 +26,7 @@
 #include "relay/tap/reports.h"
 #include "relay/tap/start.h"
 #include "relay/tap/upstream.h"
+#include "relay/tap/witness.h"
 
 /* Bounds of wal_receiver_timeout, and its value if it is switched off */
 #define LEAST_TIMEOUT_MS 5000
@@ -252,6 +253,8 @@ tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *options)
 	MemoryContext caller = CurrentMemoryContext;
 	WalRcvStreamOptions chosen;
 	ErrorData  *error;
+	XLogRecPtr	confirmed;
+	bool		is_proven;
 	bool		has_begun;
 
 	begin_patience();
@@ -276,7 +279,8 @@ tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *options)
 						error->message)));
 	tk_streaming_server = MemoryContextStrdup(TopMemoryContext,
 											  tk_text_at(tk_ask_walsender(conn, TK_NAME_SERVER, 1), 0, 0));
-	chosen.startpoint = tk_prove_history(conn);
+	is_proven = tk_prove_history(conn, &confirmed);
+	chosen.startpoint = tk_plan_replay(confirmed, options->startpoint, is_proven);
 	has_begun = tk_wants_emitted_messages() ? start_with_messages(conn, &chosen) :
 		(tk_receiver->walrcv_startstreaming) (conn, &chosen);
 	disable_timeout(STATEMENT_TIMEOUT, false);

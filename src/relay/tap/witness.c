@@ -10,9 +10,9 @@
  *	quiet_from	no other such commit lies between this position and the heartbeat's
  *
  * If the server's name has changed, the stream begins at the witness, or at the slot if that is further on.  Up to the
- * origin's position it is a "replay", of which nothing is applied.  The witness must come again, and the quiet part must
- * be quiet, or all copies are put in doubt.  A restored slot is never further on than the copy of the disk.  So if the
- * slot has passed the witness, the source still has that transaction.
+ * origin's position it is a "replay", of which nothing is applied.  The witness must come again, and the quiet part
+ * must be quiet, or all copies are put in doubt.  A restored slot is never further on than the copy of the disk.  So if
+ * the slot has passed the witness, the source still has that transaction.
  *
  * Transactions without changes don't count, because the option "messages" and the source's version decide whether they
  * come.  Nothing is proved about the transactions after the last heartbeat, which are those of at most two seconds.
@@ -158,8 +158,8 @@ tk_witness_message(TkStreamMessage message)
 const char *
 tk_describe_witness(XLogRecPtr position)
 {
-	const char *quiet = psprintf("\"position\": \"" TK_LSN "\", \"quiet_from\": \"" TK_LSN "\"", LSN_FORMAT_ARGS(position),
-								 LSN_FORMAT_ARGS(present.quiet_from));
+	const char *quiet = psprintf("\"position\": \"" TK_LSN "\", \"quiet_from\": \"" TK_LSN "\"",
+								 LSN_FORMAT_ARGS(position), LSN_FORMAT_ARGS(present.quiet_from));
 
 	if (XLogRecPtrIsInvalid(present.witness.final_lsn))
 		return quiet;

@@ -70,8 +70,8 @@ ok( (   wait_until {
 
 $source->safe_psql('template1', 'CREATE TABLE elsewhere AS SELECT generate_series(1, 1000)');
 my $written = query($source, 'SELECT pg_current_wal_lsn()');
-ok((wait_until { query($source, "SELECT confirmed_flush_lsn >= '$written' FROM pg_replication_slots") eq 't' } 'the slot'),
-	'the slot passes the WAL of another database');
+my $passed  = "SELECT confirmed_flush_lsn >= '$written' FROM pg_replication_slots";
+ok((wait_until { query($source, $passed) eq 't' } 'the slot'), 'the slot passes the WAL of another database');
 
 foreach my $attempt (1 .. 3)
 {

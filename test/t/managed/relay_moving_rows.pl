@@ -26,7 +26,7 @@ my $mover = background_sql($source, <<'SQL');
 DO $$
 BEGIN
 	ALTER TABLE draft RENAME TO docs;
-	WHILE to_regclass('stop') IS NULL LOOP
+	WHILE to_regnamespace('stop') IS NULL LOOP
 		UPDATE docs SET k = k + 1, moves = moves + 1 WHERE n % 100 = 0;
 		COMMIT;
 		PERFORM pg_sleep(0.003);
@@ -47,7 +47,7 @@ query($relay, q(UPDATE docs SET doc = repeat('x', 100000) WHERE n = 300; DELETE 
 catch_up($relay);
 is(list_rows($relay), list_rows($source), 'a comparison corrects the TOASTed value of a row that keeps moving');
 
-query($source, 'CREATE TABLE stop ()');
+query($source, 'CREATE SCHEMA stop');
 $mover->{run}->finish or die $mover->{errors};
 has_copies($relay, $source, 'the copy equals its table when the rows have stopped');
 

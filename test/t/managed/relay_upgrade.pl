@@ -184,7 +184,7 @@ query($relay, qq(CALL kafka.alter_relay('ru', source => '$address connect_timeou
 relay_becomes($relay, qr/^stopped\|it has released/, 'a new connection string keeps the release');
 is(list_slots(), '', 'a released relay creates no slot');
 ok( (   wait_until {
-			!query($source, q(SELECT count(*) FROM pg_stat_activity WHERE application_name ^@ 'transactional_kafka relay'))
+			!query($source, q(SELECT count(*) FROM pg_stat_activity WHERE application_name ~ 'kafka.relay'))
 		} "the end of the relay's sessions"),
 	'a released relay has no connection for heartbeats');
 $source->safe_psql('postgres', $statements->{before}, extra_params => [ '-U', 'admin' ]);
