@@ -14,7 +14,7 @@
 --   table, schema, owner, is_forced   of that table; the first two are quoted
 --   version     the source's
 --   reader, publisher                 how each of them stands to the table's owner
-CREATE FUNCTION kafka.relay_ask_for_rights() RETURNS text LANGUAGE sql IMMUTABLE RETURN $query$
+CREATE FUNCTION kafka.relay_ask_for_rights() RETURNS text LANGUAGE sql STABLE RETURN $query$
 WITH publisher AS (
 	SELECT coalesce((SELECT pg_get_userbyid(proowner) FROM pg_proc
 		WHERE proname = 'repeat' AND pronamespace = to_regnamespace($1) AND prosecdef LIMIT 1), current_user) AS name),
@@ -63,7 +63,7 @@ COMMENT ON FUNCTION kafka.relay_ask_for_rights() IS 'internal: the query that fi
 -- Returns the command that gives the "reader" or the "publisher" the rights of the table's owner.  A plain GRANT may
 -- leave them uninherited.
 CREATE FUNCTION kafka.relay_compose_grant(facts jsonb, grantee text) RETURNS text
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT format('GRANT %s TO %s' || CASE WHEN inherits AND NOT is_member THEN ''
 		WHEN (facts ->> 'version')::integer >= 160000 THEN ' WITH INHERIT TRUE'
 		WHEN inherits THEN '' ELSE '; ALTER ROLE %2$s INHERIT' END, facts ->> 'owner', name)
@@ -73,7 +73,7 @@ COMMENT ON FUNCTION kafka.relay_compose_grant(jsonb, text) IS 'internal: the GRA
 
 -- Returns the hint for a table whose schema or whose owner's rights the publisher lacks.
 CREATE FUNCTION kafka.relay_propose_publishing(facts jsonb) RETURNS text
-LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT format(CASE WHEN has_rights THEN 'At the source, run GRANT USAGE ON SCHEMA %5$s TO %2$s.'
 			WHEN would_be_locked_out
 			THEN 'Role %1$s has rds_iam, so the password of %2$s would stop working if it became a member. At the '

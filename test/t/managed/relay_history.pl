@@ -155,6 +155,14 @@ query($source, "BEGIN; $alter SET (publish = ''); INSERT INTO t VALUES (0);
 	$alter SET (publish = 'insert, update, delete, truncate'); COMMIT");
 is_doubted('one of its publications at the source was altered', 'a loss by an altered publication is mended');
 
+# Until version 2.0 each heartbeat has raised the number at the source, and has sent it in a message.
+my $beat = q(UPDATE kafka_relay_rh.heartbeat SET number = number + 1;
+	SELECT kafka_relay_rh.send(jsonb_build_object('heartbeat', number, 'at', now())) FROM kafka_relay_rh.heartbeat);
+query($source, "BEGIN; $beat; $beat; COMMIT");
+is_doubted('', 'the relay goes on after the heartbeats of version 2.0');
+query($source, "BEGIN; $beat; UPDATE kafka_relay_rh.heartbeat SET number = number + 1; $beat; COMMIT");
+is_doubted('heartbeats are missing, so the relay has missed transactions', 'a gap between such heartbeats shows');
+
 query($source, 'DELETE FROM kafka_relay_rh.heartbeat');
 run_hint($relay, relay_becomes($relay, qr/^failed\|its objects/, "the loss of the heartbeat's row shows"));
 is_doubted('', '... and the hint works');
