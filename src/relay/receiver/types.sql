@@ -130,6 +130,12 @@ BEGIN
 	END IF;
 	SELECT * INTO known FROM kafka.relay_type WHERE source_oid = (received ->> 'oid')::oid;
 	IF FOUND AND NOT received @> '{"altered": true}' THEN
+		-- A partition's bound or a default may have a new label, whose reading is still queued (readings.sql).
+		PERFORM kafka.relay_follow_labels(known.type, NULL, jsonb_agg(coalesce(o, n) ORDER BY place)),
+			kafka.relay_allow_new_labels()
+		FROM jsonb_array_elements(received -> 'labels') WITH ORDINALITY a (n, place)
+			LEFT JOIN jsonb_array_elements(known.description -> 'labels') o ON o -> 'oid' = n -> 'oid'
+		HAVING bool_or(o IS NULL);
 		RETURN;
 	ELSIF FOUND THEN
 		PERFORM kafka.relay_follow_name('TYPE', known.type, received);
