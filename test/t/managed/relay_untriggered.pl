@@ -94,13 +94,13 @@ is(count_readings(), 1, 'a migration is queued once');
 migrate('ALTER TABLE notes ADD second int; UPDATE notes SET second = 7 WHERE id = 1');
 wait_until { query($relay, q(SELECT count(*) FROM notes t WHERE to_jsonb(t) @> '{"second": 7}')) } 'the change';
 migrate($_) foreach q(ALTER TYPE size ADD VALUE 'l'), q(CREATE TABLE sizes_l PARTITION OF sizes FOR VALUES IN ('l'));
-wait_until { query($relay, q(SELECT count(*) FROM kafka.relay_reading WHERE message::text ~ 'sizes_l')) } 'the readings';
+wait_until { query($relay, q(SELECT count(*) FROM kafka.relay_reading WHERE message::text ~ '"l"')) } 'the readings';
 query($relay, 'BEGIN; DROP TRIGGER hold ON kafka.relay_reading;
 	UPDATE kafka.relay_reading SET heartbeat = heartbeat - 1e17; COMMIT');
 catch_up($relay);
 is(query($relay, q(SELECT second, (SELECT count(*) FROM pg_attribute WHERE attrelid = t.tableoid AND attisdropped)
 	FROM notes t WHERE id = 1)), '7|0', 'a reading does not drop a column that the stream has added since');
-is(query($relay, 'SELECT count(*) FROM sizes_l'), '0', 'a new label can be a bound at the same heartbeat');
+is(query($relay, 'SELECT count(*) FROM sizes_l'), '0', 'a bound can have a label whose reading is queued');
 
 my $sizes = q(SELECT to_regtype('size'), description @? '$.columns.default', description -> 'partitions' <> '[]'
 	FROM kafka.relay_table WHERE "table" = 'sizes'::regclass);
