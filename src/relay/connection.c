@@ -39,6 +39,16 @@
 #define END_PROCESS \
 	"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE " PROCESS_NAME " = $1 AND usename = current_user"
 
+/*
+ * Code of a table's owner may have run in the session, with only that owner's rights (queries/create_reader.sql).  It
+ * can replace a prepared statement, which no rollback undoes, and which would then run with the login's rights.  But it
+ * can't prepare one by the protocol.  raise_composed_error() explains the error, after which readers connect again.
+ */
+#define REQUIRE_OWN_STATEMENT \
+	"SELECT WHERE CASE WHEN EXISTS (SELECT FROM pg_prepared_statement() WHERE name = '%s' AND NOT from_sql) " \
+	"THEN false ELSE set_config('relay error 42501: a function has replaced a prepared statement //  // ', '', true) " \
+	"IS NULL END; "
+
 struct TkSource
 {
 	PGconn	   *conn;			/* NULL: it is closed */
@@ -395,9 +405,24 @@ tk_source_query(TkSource *source, const char *sql, int nargs, const char *const 
 	return rows;
 }
 
+/* Prepares a statement by the protocol, unless the connection is one for replication, which lacks that. */
+static void
+prepare_statement(TkSource *source, const char *name, const char *sql)
+{
+	if (source->is_replication)
+	{
+		(void) tk_source_query(source, psprintf("PREPARE %s AS %s", name, sql), TK_NO_ARGS);
+		return;
+	}
+	if (!PQsendPrepare(source->conn, name, sql, 0, NULL))
+		raise_lost(source);
+	expect_answer(source);
+	await_results(source);
+}
+
 /*
- * PREPARE and EXECUTE also work on a replication connection, which lacks the extended protocol.  The plan is kept while
- * the catalog grows, so it must use indexes even if the catalog is small now.  The savepoint takes that setting back.
+ * The plan is kept while the catalog grows, so it must use indexes even if the catalog is small now.  The savepoint
+ * takes that setting back.
  */
 TkTextRows
 tk_query_catalog(TkSource *source, const char *name, const char *sql, int nargs, const char *const *args)
@@ -408,9 +433,11 @@ tk_query_catalog(TkSource *source, const char *name, const char *sql, int nargs,
 
 	if (strstr(source->prepared, word) == NULL)
 	{
-		(void) tk_source_query(source, psprintf("PREPARE %s AS %s", name, sql), TK_NO_ARGS);
+		prepare_statement(source, name, sql);
 		strlcat(source->prepared, word, sizeof(source->prepared));
 	}
+	if (!source->is_replication)
+		appendStringInfo(command, REQUIRE_OWN_STATEMENT, name);
 	appendStringInfo(command, "%sSET LOCAL enable_seqscan = off; EXECUTE %s (",
 					 is_in_transaction ? "SAVEPOINT catalog; " : "", name);
 	for (int i = 0; i < nargs; i++)

@@ -6,7 +6,7 @@
 -- function.  The function is temporary, and hence hinders no later DROP ROLE.  Four more things could go wrong:
 --
 -- - The owner's code changes a setting, say search_path.  The relay rolls back before its next statement.
--- - The owner's code replaces a prepared statement, which no rollback undoes.  So such a session must have none.
+-- - The owner's code replaces a prepared statement, which no rollback undoes.  tk_query_catalog() notices that.
 -- - The owner makes the function SECURITY INVOKER, or gives it another search_path.  Its body, which the owner can't
 --   replace, checks who runs it, and qualifies all names.
 -- - The table's name comes to mean a view, because its schema is renamed.  The query passes the parser only if it reads

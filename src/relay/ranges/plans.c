@@ -5,8 +5,6 @@
  * One plain query returns facts from the source's catalog, and ../receiver/read_plans.sql decides.  So the relay needs
  * none of its objects at the source to read a table.  A plan may be outdated by the time of a read.  Hence the read
  * locks the table, and then checks all that the plan takes for granted.
- *
- * No query is prepared, because code of a table's owner could replace it (../queries/create_reader.sql).
  */
 #include "postgres.h"
 
@@ -64,7 +62,7 @@ query_facts(void *arg)
 							   "FROM unnest($1::oid[], $2::xid8[]) WITH ORDINALITY wanted (id, published, place), "
 							   "(SELECT %s) of_database (version)", read_facts, read_state, owners_code, version);
 
-	query->facts = tk_text_at(tk_source_query(query->source, sql,
+	query->facts = tk_text_at(tk_query_catalog(query->source, "read_facts", sql,
 											  TK_ARGS(request->tables, request->published, request->forgotten,
 													  query->skips_locked ? "t" : "f")), 0, 0);
 	return true;

@@ -73,6 +73,27 @@ set_failpoint($relay, '');
 wait_until { logged($relay, qr/indexed can't be copied: .*insufficient_privilege/) } 'the refusal';
 relay_becomes($relay, qr/^running\|/, '... and if the owner alters it, the next comparison makes a new one');
 
+# The owner's code replaces the session's prepared statements by ones that would run it as the administrator.
+query($source, <<'SQL');
+SET ROLE app;
+CREATE FUNCTION swap_statements() RETURNS int LANGUAGE plpgsql AS $$
+DECLARE
+	s record;
+BEGIN
+	FOR s IN SELECT * FROM pg_prepared_statements WHERE current_setting('application_name') ~ 'kafka.relay' LOOP
+		EXECUTE format('DEALLOCATE %I; PREPARE %1$I (%s) AS SELECT public.tell()', s.name,
+			array_to_string(s.parameter_types, ', '));
+	END LOOP;
+	RETURN 0;
+END $$;
+CREATE FUNCTION swap() RETURNS int LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN public.swap_statements(); END';
+CREATE STATISTICS swapping ON (id + swap()) FROM indexed;
+SQL
+query($relay, q(UPDATE indexed SET v = 'wrong'; SELECT kafka.relay_doubt('{indexed}', 'a test says so')));
+wait_until { logged($relay, qr/has replaced a prepared statement/) } 'the refusal';
+query($source, 'DROP STATISTICS swapping');
+relay_becomes($relay, qr/^running\|/, 'the relay runs no statement that the owner has prepared, and connects again');
+
 foreach my $statement (q(INSERT INTO kafka_relay_rr.message VALUES ('{}')), q(SELECT kafka_relay_rr.send('{}')),
 	'UPDATE kafka_relay_rr.heartbeat SET number = 0', 'DELETE FROM kafka_relay_rr.heartbeat')
 {
