@@ -63,8 +63,8 @@ query_facts(void *arg)
 							   "(SELECT %s) of_database (version)", read_facts, read_state, owners_code, version);
 
 	query->facts = tk_text_at(tk_query_catalog(query->source, "read_facts", sql,
-											  TK_ARGS(request->tables, request->published, request->forgotten,
-													  query->skips_locked ? "t" : "f")), 0, 0);
+											   TK_ARGS(request->tables, request->published, request->forgotten,
+													   query->skips_locked ? "t" : "f")), 0, 0);
 	return true;
 }
 
