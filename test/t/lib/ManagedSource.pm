@@ -215,6 +215,7 @@ sub await_notes
 	my ($source) = @_;
 	my $position = query($source, 'SELECT pg_current_wal_lsn()');
 
+	query($source, 'SELECT pg_current_xact_id()');    # an idle source would stay at that position
 	wait_until { query($source, "SELECT count(*) FROM pg_replication_slots WHERE confirmed_flush_lsn > '$position'") }
 	'the notes';
 	return;
