@@ -290,6 +290,7 @@ tk_end_silent_comparison(const TkComparison *c)
 	const int64 *keys = c->found.keys;
 	bool		lacks_rows = keys[TK_FOUND_DIFFERENT] + keys[TK_FOUND_MISSING] > 0;
 	bool		has_new_file = tk_find_silent_trust(c->relid) != TK_TRUST_USER;
+	bool		keeps_older_columns = tk_find_silent_trust(c->relid) == TK_TRUST_TOASTED;
 	bool		may_have_new_keys = c->excuses.may_be_rewritten && c->excuses.has_excused_rows;
 
 	if (c->outdated || is_in_doubt(c->relid))
@@ -302,7 +303,7 @@ tk_end_silent_comparison(const TkComparison *c)
 	else if (!lacks_rows)
 		conclude(c->relid, TK_WARNING_REWRITTEN, find_unproved_rows(c));
 	else if (has_new_file && !tk_pipeline->options->resend_history && keys[TK_FOUND_MISSING] == 0)
-		conclude(c->relid, TK_WARNING_REWRITTEN, "lacks values");
+		conclude(c->relid, keeps_older_columns ? TK_WARNING_COLUMN_ADDED : TK_WARNING_REWRITTEN, "lacks values");
 	else
 		conclude(c->relid, TK_WARNING_ROWS_MISSING, "lacks rows or values");
 }

@@ -44,7 +44,8 @@ BEGIN
 			SELECT FROM pg_class c, pg_index i, pg_publication_rel r, pg_inherits h
 			WHERE t = c.oid AND t = i.indrelid AND t = r.prrelid AND t = h.inhrelid AND c.relreplident = 'd'
 				AND i.indisprimary AND i.indisvalid AND i.indimmediate AND r.prpubid = ANY (of_all)
-				AND age(r.xmin) > 0 AND age(h.xmin) > 0 AND NOT EXISTS (SELECT FROM pg_attribute
+				AND (age(r.xmin) > 0 OR kafka_relay_NAME.find_age(r.xmin) > 0)
+				AND (age(h.xmin) > 0 OR kafka_relay_NAME.find_age(h.xmin) > 0) AND NOT EXISTS (SELECT FROM pg_attribute
 					WHERE attrelid = t AND attnum = ANY (i.indkey) AND attgenerated <> '' OFFSET 0)
 			OFFSET 0));
 END $$;

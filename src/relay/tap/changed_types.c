@@ -34,37 +34,6 @@ typedef struct Value
 	bool		is_corrected;
 } Value;
 
-/* Is this type, or that of its elements, one whose values ALTER TYPE can extend? */
-static bool
-can_change(Oid type)
-{
-	Oid			base = getBaseType(type);
-	Oid			element = get_element_type(base);
-
-	if (base < FirstNormalObjectId)
-		return false;
-	return OidIsValid(element) ? can_change(element) : get_typtype(base) != TYPTYPE_BASE;
-}
-
-void
-tk_find_changeable_types(TkStreamedTable *table, const LogicalRepRelation *relation)
-{
-	if (table->changeable != NULL)
-		pfree(table->changeable);
-	table->changeable = NULL;
-	for (int i = 0; i < relation->natts && OidIsValid(table->copy); i++)
-	{
-		AttrNumber	column = get_attnum(table->copy, relation->attnames[i]);
-		Oid			type = get_atttype(table->copy, column);
-
-		if (type < FirstNormalObjectId || !can_change(type))
-			continue;
-		if (table->changeable == NULL)
-			table->changeable = MemoryContextAllocZero(TopMemoryContext, relation->natts * sizeof(AttrNumber));
-		table->changeable[i] = column;
-	}
-}
-
 static Oid
 get_type(const Value *value)
 {

@@ -9,10 +9,7 @@
 
 #include "relay/tap/streamed.h"
 
-/* Sets table->changeable for the columns of this Relation message. */
-extern void tk_find_changeable_types(TkStreamedTable *table, const LogicalRepRelation *relation);
-
-/* Takes the body of an INSERT, UPDATE or DELETE of a table with such columns. */
+/* Takes the body of an INSERT, UPDATE or DELETE of a table that has "changeable" columns. */
 extern void tk_follow_changed_types(TkStreamedTable *table, StringInfoData body);
 
 #endif							/* TK_RELAY_TAP_CHANGED_TYPES_H */

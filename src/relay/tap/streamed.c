@@ -10,6 +10,7 @@
 #include "access/xact.h"
 #include "catalog/pg_enum.h"
 #include "catalog/pg_subscription_rel.h"
+#include "catalog/pg_type.h"
 #include "libpq/pqformat.h"
 #include "replication/logicalrelation.h"
 #include "utils/hsearch.h"
@@ -18,7 +19,6 @@
 
 #include "own_catalog/rows.h"
 #include "relay/doubts.h"
-#include "relay/tap/changed_types.h"
 #include "relay/tap/relations.h"
 #include "relay/tap/streamed.h"
 #include "relay/tap/upstream.h"
@@ -140,6 +140,38 @@ read_uncertain_columns(TkStreamedTable *table)
 	MemoryContextSwitchTo(caller);
 }
 
+/* Is this type, or that of its elements, one whose values ALTER TYPE can extend? */
+static bool
+can_change(Oid type)
+{
+	Oid			base = getBaseType(type);
+	Oid			element = get_element_type(base);
+
+	if (base < FirstNormalObjectId)
+		return false;
+	return OidIsValid(element) ? can_change(element) : get_typtype(base) != TYPTYPE_BASE;
+}
+
+/* Sets table->changeable for the columns of this Relation message. */
+static void
+find_changeable_types(TkStreamedTable *table, const LogicalRepRelation *relation)
+{
+	if (table->changeable != NULL)
+		pfree(table->changeable);
+	table->changeable = NULL;
+	for (int i = 0; i < relation->natts && OidIsValid(table->copy); i++)
+	{
+		AttrNumber	column = get_attnum(table->copy, relation->attnames[i]);
+		Oid			type = get_atttype(table->copy, column);
+
+		if (type < FirstNormalObjectId || !can_change(type))
+			continue;
+		if (table->changeable == NULL)
+			table->changeable = MemoryContextAllocZero(TopMemoryContext, relation->natts * sizeof(AttrNumber));
+		table->changeable[i] = column;
+	}
+}
+
 /* PostgreSQL finds a copy by the message's name, which can be outdated after ALTER SCHEMA. */
 static void
 map_to_copy(TkStreamedTable *table)
@@ -159,7 +191,7 @@ map_to_copy(TkStreamedTable *table)
 		relation->nspname = pstrdup(tk_tapped_relay->prefix);
 		relation->relname = "message";
 	}
-	tk_find_changeable_types(table, relation);
+	find_changeable_types(table, relation);
 	tk_map_computed_columns(table->copy, relation, &table->computed, &table->uncertain);
 	if (tk_is_backlog && !table->fits_backlog)
 		relation->natts = 0;

@@ -170,8 +170,8 @@ COMMIT;
 DELETE FROM app.codes WHERE code = 2;
 SQL
 mirrors('codes', 'TABLE app.codes', 'a new table gets its index as its identity');
-ok(!logged($relay, qr/WARNING: .*app[.]codes .*no replica identity/),
-	'the log has no warning of the moment without it');
+is(query($relay, q(SELECT kind FROM kafka.warnings WHERE "table" = 'app.codes'::regclass AND reason ~ 'identity')), '',
+	'no warning stays from the moment without it');
 query($source, 'ALTER TABLE app.codes ALTER code DROP NOT NULL');
 is(identity_of('app.codes'), 'd', 'a migration takes that index back, and the table does not get FULL');
 is(query($source, 'UPDATE app.codes SET code = 3 RETURNING code'), 3, 'the table stays writable');
