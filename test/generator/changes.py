@@ -123,14 +123,13 @@ class Comparison:
 
     def identify(self, change, other):
         """A new topic also gets the earlier changes that a pipeline hasn't sent yet. And a Relation message
-        doesn't name the table's parent, so without event triggers only the survey finds that parent's new name.
+        doesn't name the table's parent, so only the survey finds that parent's new name.
 
         A key that names its schema has other bytes in another topic, and so another partition.
         """
         round_, event = self.scenario.round, change.event
         is_moved = "topic" in self.scenario["options"] and MOVED in (change.topic, other.topic)
-        is_moved |= (not round_.has_event_triggers and "renamed" in self.scenario["warns"]
-                     and self.scenario["layout"] != "one table")
+        is_moved |= "renamed" in self.scenario["warns"] and self.scenario["layout"] != "one table"
         has_same_bytes = round_.format == "json" and "schemas" not in round_.options and event.key is not None
         has_same_partition = has_same_bytes or "partition_by" in self.scenario["options"]
         return (event.op, repr(event.key), (event.after or {}).get("v"), is_moved or change.topic,
@@ -158,7 +157,7 @@ class Comparison:
 
     def knows_order(self):
         """A Relation message doesn't tell whether a partition's last column is a dropped one or its namesake."""
-        return self.scenario.round.has_event_triggers or "reuse_column_name" not in self.scenario.features
+        return "reuse_column_name" not in self.scenario.features
 
     def compare_rows(self, theirs, ours):
         (their_gaps, _), (our_gaps, our_row) = (self.list_lacking(each, theirs.lsn) for each in (theirs, ours))

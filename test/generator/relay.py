@@ -26,13 +26,31 @@ RELAYED_ROUTE = {"outbox": {"topic": "outbox.event.relayed_{value}"}} | outbox.R
 NEEDS_PUBLISHING = re.compile("CREATE TABLE|PRIMARY KEY|REPLICA IDENTITY|ATTACH PARTITION")
 # What the relay's log has of these kinds of warnings, which a repair may have removed since
 LOGGED_WARNINGS = {"skipped": "may lack (changes|events|rows, values and deletes)", "truncated": "(truncated|TRUNCATE)"}
+CATALOG_FACTS = (pathlib.Path(__file__).parent.parent.parent / "src/relay/queries/catalog_facts.sql").read_text(
+    ).replace("kafka_relay_NAME", "kafka_relay_generated")
 
 # A statement that defines the pipeline is also a row of the table "calls" at the source. The relay runs it when the row
 # arrives, so both pipelines change at the same place among the rows, and in the same transaction.
-CREATE_CALLS = "CREATE TABLE aside.calls (number serial PRIMARY KEY, schema text, statement text)"
+#
+# A user would wait with such a statement until the relay has found the table. That can't be done inside a transaction,
+# so the row has the facts of the catalog, and the relay follows these as it would follow a survey.
+CREATE_CALLS = "CREATE TABLE aside.calls (number serial PRIMARY KEY, schema text, statement text, facts jsonb)"
 FOLLOW_CALLS = """
 CREATE FUNCTION public.run(c aside.calls) RETURNS void LANGUAGE plpgsql SET search_path = public AS $$
+DECLARE
+    message jsonb;
 BEGIN
+    FOR message IN
+        SELECT CASE kind WHEN 'type' THEN kafka.relay_report_type(c.facts, id)
+            ELSE kafka.relay_report_table(c.facts, id) END
+        FROM jsonb_each(c.facts) f, substring(key FROM '^[a-z]+') kind, CAST(substring(key FROM '[0-9]+') AS oid) id
+        WHERE CASE kind WHEN 'type' THEN id IN (SELECT source_oid FROM kafka.relay_type)
+            WHEN 'table' THEN value ->> 'kind' IN ('r', 'p') AND kafka.relay_is_wanted(c.facts, id) END
+        ORDER BY kind DESC, cardinality(kafka.relay_list_ancestry(c.facts, id)), id
+    LOOP
+        PERFORM kafka.relay_follow(message), kafka.relay_note_streamed(kafka.relay_list_reported(message))
+        WHERE message IS NOT NULL;
+    END LOOP;
     PERFORM set_config('search_path', c.schema || ', public', true);
     EXECUTE c.statement;
 END $$;
@@ -42,14 +60,25 @@ CREATE TRIGGER follow AFTER INSERT ON aside.calls FOR EACH ROW EXECUTE FUNCTION 
 ALTER TABLE aside.calls ENABLE ALWAYS TRIGGER follow;
 SELECT public.run(calls) FROM aside.calls ORDER BY number"""
 
-# Without event triggers a user would wait with such a statement until the relay has found the table. That can't be done
-# inside a transaction, so the statement has the tables described, as the relay's survey would.
+# The empty message lets the apply worker look at the copies again.
+CREATE_CALL = """
+CREATE FUNCTION public.read_facts(oid[], oid[], jsonb) RETURNS TABLE (key text, fact json) LANGUAGE sql
+SET search_path = pg_catalog SET jit = off AS $facts$""" + CATALOG_FACTS + """$facts$;
+CREATE FUNCTION public.call_relay(schema regnamespace, statement text) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog AS $$
+    SELECT kafka_relay_generated.repeat('table', oid) FROM pg_class
+    WHERE relnamespace = schema AND relkind IN ('r', 'p') AND kafka_relay_generated.is_misplaced(oid)
+    ORDER BY kafka_relay_generated.count_ancestors(oid);
+    INSERT INTO aside.calls (schema, statement, facts)
+    SELECT schema, statement, jsonb_object_agg(key, fact) FROM public.read_facts(
+        ARRAY(SELECT oid FROM pg_class WHERE relkind IN ('r', 'p') AND relnamespace IN (
+            SELECT oid FROM pg_namespace WHERE nspname ~ ('^' || schema || '(_|$)'))),
+        '{}', kafka_relay_generated.settings());
+    SELECT kafka_relay_generated.send('{"placements": []}') $$"""
+
 DISABLE_TRIGGERS = """
 ALTER EVENT TRIGGER kafka_relay_generated_ddl DISABLE;
-ALTER EVENT TRIGGER kafka_relay_generated_sql DISABLE;
-CREATE FUNCTION public.survey(schema regnamespace) RETURNS void LANGUAGE sql SET search_path = pg_catalog AS $$
-    SELECT kafka_relay_generated.repeat('table', oid) FROM pg_class
-    WHERE relnamespace = schema AND relkind IN ('r', 'p') ORDER BY kafka_relay_generated.count_ancestors(oid) $$"""
+ALTER EVENT TRIGGER kafka_relay_generated_sql DISABLE"""
 
 
 def list_steps(scenario):
@@ -138,9 +167,9 @@ class RoundWithRelay(Round):
 
     def execute(self, scenario, session, sql):
         if self.is_relaying and sql.startswith(("SELECT kafka.", "ALTER PUBLICATION")):
-            survey = "SELECT public.survey('$schema'); " * (self.turn > 0 and not self.has_event_triggers)
             relayed = literal(self.translate(scenario.expand(sql, self.relay.pipeline)))
-            sql += f"; {survey}INSERT INTO aside.calls VALUES (DEFAULT, '$schema', {relayed})"
+            sql += (f"; SELECT public.call_relay('$schema', {relayed})" if self.turn > 0
+                    else f"; INSERT INTO aside.calls VALUES (DEFAULT, '$schema', {relayed})")
         if self.notes_updates and witness.is_update(scenario, sql):
             witness.run_update(scenario, session, sql)
         elif sql.startswith(("CREATE TABLE", "CREATE SCHEMA")):
@@ -153,6 +182,7 @@ class RoundWithRelay(Round):
         """The first snapshots meet no change, so their reads must be the same too."""
         source = f"host={os.environ['PGHOST']} port={os.environ['PGPORT']} dbname={DATABASE} user=relay"
         rights.prepare_source(self.main, self.relay.main)
+        self.main.query(CREATE_CALL)
         options = json_literal({"store": True if self.stores else r"aside\.calls", "allow_publications": "generated",
                                 "generated_columns": False})
         self.relay.main.query(f"CALL kafka.create_relay('generated', {literal(source)}, options => {options})")
@@ -252,13 +282,13 @@ class RoundWithRelay(Round):
             scenario.failures.append(("other first rows", f"{ours!s:.600} instead of {theirs!s:.600}"))
 
     def note_causes(self, scenario):
-        """Without event triggers the relay learns no default of a new column, and no USING."""
+        """A relay that lags behind two migrations can't always tell which values the first has left."""
         steps = list_steps(scenario)
         is_misplaced = any(NEEDS_PUBLISHING.search(step.sql) for step in steps
                            if self.relay_faults.tenants.get(step.turn) or not self.has_event_triggers)
-        is_unreported = not self.has_event_triggers and any(step.sql.startswith("ALTER T") for step in steps)
+        is_migrated = any(step.sql.startswith("ALTER T") for step in steps)
         scenario.facts = scenario.facts | {"misplaced": is_misplaced or scenario["misplaced"],
-                                           "new_values": scenario["new_values"] or is_unreported}
+                                           "new_values": scenario["new_values"] or is_migrated}
 
     def compare_changes(self, scenario, publishing):
         self.note_causes(scenario)

@@ -193,10 +193,15 @@ class RelayedRoundWithRules(RoundWithRules, RoundWithRelay):
     notes_updates = False
 
     def __init__(self, number, lane, automatic):
-        """Without event triggers the relay would see only the last of several names, which no model can predict."""
         super().__init__(number, lane, automatic)
         self.has_event_triggers = True
         self.features.discard("no_event_triggers")
+
+    def execute(self, scenario, session, sql):
+        """A relay may miss a name under which no row was written, which no model can predict. So it sees each one."""
+        super().execute(scenario, session, sql)
+        if self.is_relaying and self.turn > 0 and sql.startswith(("ALTER", "CREATE", "DROP")):
+            session.query(scenario.expand("SELECT public.call_relay('$schema', 'SELECT')"))
 
     def list_sides(self):
         return [self, self.relay]

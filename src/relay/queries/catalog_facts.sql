@@ -93,6 +93,12 @@ SELECT 'table' || r.id, to_json(f) FROM reached r, LATERAL (
 		ARRAY(SELECT inhrelid::bigint FROM pg_inherits WHERE inhparent = c.oid AND c.relkind = 'p' ORDER BY 1)
 			AS partitions,
 
+		-- A rewrite creates all indexes and the TOAST table again.  This is the one transaction that has written them.
+		(SELECT (array_agg(writer))[1] FROM (
+			SELECT xidsend((SELECT xmin FROM pg_class WHERE oid = part))
+			FROM unnest(ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = c.oid) || c.reltoastrelid) part
+			WHERE part <> 0) w (writer) HAVING count(DISTINCT writer) = 1) AS file_writer,
+
 		-- "written" tells which command has written a column's row.  "missing" is the value of the rows that are older
 		-- than the column.  A partitioned table leaves that value to its first partition that stores rows.
 		ARRAY(SELECT to_json(x) FROM (

@@ -7,6 +7,9 @@
 -- $1 has the OIDs of the tables.  If it is null, the result has all tables that the relay may want, and their
 -- ancestors.
 -- $2 has the OIDs of the types.  $3 has the relay's patterns and options as JSON.
+--
+-- The planner multiplies its estimates in each recursive query, and would allocate hash tables of 150 MB.  So the
+-- results of such queries go through arrays, for which it assumes few rows.
 WITH RECURSIVE chosen (id) AS (
 	SELECT unnest($1::oid[])
 	UNION
@@ -22,7 +25,7 @@ WITH RECURSIVE chosen (id) AS (
 	UNION
 	SELECT i.* FROM chosen, LATERAL (SELECT inhrelid FROM pg_inherits WHERE inhparent = id OFFSET 0) i WHERE $1 IS NULL
 ), tables (id) AS (
-	TABLE chosen
+	SELECT unnest(ARRAY(TABLE chosen))
 	UNION
 	SELECT i.* FROM tables, LATERAL (SELECT inhparent FROM pg_inherits WHERE inhrelid = id OFFSET 0) i
 
@@ -64,7 +67,7 @@ WITH RECURSIVE chosen (id) AS (
 							ORDER BY 1) p)
 					SELECT id FROM tree WHERE (SELECT relkind FROM pg_class WHERE oid = tree.id) = 'r' LIMIT 1))) END)
 			AS shape
-	FROM tables t,
+	FROM unnest(ARRAY(TABLE tables)) t (id),
 		LATERAL (SELECT xmin AS writer, relname, relnamespace, relkind, relpersistence, relhassubclass FROM pg_class
 			WHERE oid = t.id OFFSET 0) c,
 		LATERAL (SELECT array_agg(inhparent), array_agg(xmin)
@@ -85,7 +88,7 @@ WITH RECURSIVE chosen (id) AS (
 
 -- For each of the user's types, itself and the types that it is made of
 ), parts (whole, part) AS (
-	SELECT id, id FROM (SELECT unnest(types) FROM own UNION SELECT unnest($2::oid[])) u (id)
+	SELECT id, id FROM unnest(ARRAY(SELECT DISTINCT unnest(types) FROM own) || $2::oid[]) id
 	UNION
 	SELECT whole, n.id FROM parts, LATERAL (SELECT * FROM pg_type WHERE oid = part OFFSET 0) t, LATERAL (
 		SELECT unnest(ARRAY[t.typelem, t.typbasetype])

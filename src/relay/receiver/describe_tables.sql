@@ -61,7 +61,7 @@ COMMENT ON FUNCTION kafka.relay_describe_expressions(jsonb, jsonb) IS 'internal:
 --                that row too if it clears a "missing" value, and nothing tells this write from another command's
 --   keys         changes with the type of a column of a unique index, because that index is then created again
 --   publication  changes when the publication is altered; absent unless the publication sends a TRUNCATE of the table
---   old_file     an index or the TOAST table is older than the transaction that has made the description
+--   with_file    the numbers of the columns whose catalog rows are from the transaction that has made the table's file
 CREATE FUNCTION kafka.relay_stamp_table(t jsonb, membership jsonb) RETURNS jsonb
 LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
@@ -73,7 +73,7 @@ BEGIN
 			'keys', (SELECT jsonb_agg(id ORDER BY id)
 				FROM jsonb_path_query(t, '$.indexes[*] ? (@.is_unique == true).oid') id),
 			'publication', CASE WHEN membership -> 'sends_truncate' = 'true' THEN membership -> 'writer' END,
-			'old_file', nullif(t -> 'indexes' <> '[]' OR t -> 'toast' <> '0', false)))
+			'with_file', jsonb_agg(number) FILTER (WHERE substr(written, 1, 4) = (t ->> 'file_writer')::bytea)))
 		FROM jsonb_to_recordset(t -> 'attributes') a (number integer, written bytea, default_id bytea));
 END $$;
 COMMENT ON FUNCTION kafka.relay_stamp_table(jsonb, jsonb) IS 'internal: the field "stamps" of a description';

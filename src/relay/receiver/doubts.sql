@@ -120,10 +120,22 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_keeps_values(jsonb, jsonb) IS 'internal: whether a new file has the old values';
 
+-- Does the catalog show that ALTER TABLE has made a table's new file?  It does if the same transaction has added or
+-- altered a column.  VACUUM FULL alters a column too, but only one that had a "missing" value.
+CREATE FUNCTION kafka.relay_shows_rewrite(earlier jsonb, received jsonb) RETURNS boolean
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT EXISTS (
+		SELECT FROM jsonb_array_elements(received #> '{stamps, with_file}') number,
+			kafka.relay_find_column(earlier, 'number', number) old,
+			kafka.relay_find_column(received, 'number', number) new
+		WHERE new IS NOT NULL AND (old ? 'missing' AND old -> 'type' = new -> 'type') IS NOT TRUE)
+$$;
+COMMENT ON FUNCTION kafka.relay_shows_rewrite(jsonb, jsonb) IS 'internal: whether ALTER TABLE has made a new file';
+
 -- Decides the doubt of a supplied table, which becomes a warning without a comparison.  So a new file counts as a
--- rewrite only if the reporting transaction may have made it, and no TRUNCATE explains it.  Any other new file has the
--- topics compared, unless the catalog rules out both new values and a TRUNCATE that the stream lacks.  The new file of
--- an empty table doesn't count at all.
+-- rewrite only if the catalog shows that, or until 2.0 an event trigger, and no TRUNCATE explains it.  Any other new
+-- file has the topics compared, unless the catalog rules out both new values and a TRUNCATE that the stream lacks.  The
+-- new file of an empty table doesn't count at all.
 CREATE FUNCTION kafka.relay_choose_supplied_doubt(known kafka.relay_table, received jsonb, is_late boolean,
 	is_new boolean, has_obstacle boolean, are_both_empty boolean,
 	OUT why text, OUT difference text, OUT kind kafka.relay_doubt_kind)
@@ -133,8 +145,8 @@ DECLARE
 	has_new_file boolean := received -> 'file' <> earlier -> 'file' AND (known.has_unseen_rows OR NOT known.is_empty);
 	has_all_truncates boolean := received #> '{stamps, publication}' = earlier #> '{stamps, publication}';
 	keeps_values boolean := has_new_file AND kafka.relay_keeps_values(earlier, received);
-	is_rewritten boolean := has_new_file AND NOT (keeps_values OR is_late OR earlier ? 'truncated'
-		OR received @> '{"stamps": {"old_file": true}}');
+	is_rewritten boolean := has_new_file AND NOT (keeps_values OR earlier ? 'truncated')
+		AND (kafka.relay_shows_rewrite(earlier, received) OR NOT (is_late OR received @> '{"stamps": {"old_file": true}}'));
 BEGIN
 	SELECT * INTO why, difference, kind
 	FROM kafka.relay_choose_doubt(CASE WHEN is_rewritten THEN earlier ELSE earlier - 'file' END, received, is_late,

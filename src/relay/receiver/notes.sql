@@ -163,7 +163,7 @@ COMMENT ON FUNCTION kafka.relay_list_passed_wanted(integer) IS 'internal: the wa
 CREATE FUNCTION kafka.relay_note_file(d jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT jsonb_build_object('file', d -> 'file', 'toast', d -> 'toast', 'last_column', d -> 'last_column',
-		'stamps', (d -> 'stamps') - '{keys, old_file}'::text[])
+		'stamps', (d -> 'stamps') - '{keys, old_file, with_file}'::text[])
 	WHERE d ? 'stamps'
 $$;
 COMMENT ON FUNCTION kafka.relay_note_file(jsonb) IS 'internal: what tells a VACUUM FULL from a rewrite';

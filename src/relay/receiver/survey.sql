@@ -14,7 +14,7 @@ CREATE FUNCTION kafka.relay_sign(description jsonb) RETURNS text
 LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN (description ->> 'digest')
-		|| concat(' ', jsonb_hash_extended((description -> 'stamps') - 'old_file', 0));
+		|| concat(' ', jsonb_hash_extended((description -> 'stamps') - '{old_file, with_file}'::text[], 0));
 END $$;
 COMMENT ON FUNCTION kafka.relay_sign(jsonb) IS 'internal: the signature of a description';
 

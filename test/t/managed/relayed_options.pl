@@ -241,6 +241,9 @@ CREATE TYPE first AS RANGE (subtype = int, multirange_type_name = spans);
 ALTER TYPE first RENAME TO span;
 CREATE TABLE typed (id int PRIMARY KEY, m moods, p pair[], s spans);
 INSERT INTO typed VALUES (1, '{sad}', '{(1)}', '{[1,2)}');
+SQL
+catch_up($relay);
+query($source, <<'SQL');
 CREATE SCHEMA kafka;
 CREATE SCHEMA other;
 ALTER TYPE mood SET SCHEMA kafka;
@@ -255,6 +258,9 @@ ALTER TYPE kafka.mood ADD VALUE 'glad';
 ALTER TYPE kafka.pair RENAME ATTRIBUTE x TO y;
 ALTER TABLE typed ADD r span[], ADD n mood;
 INSERT INTO typed VALUES (2, '{glad}', '{(2)}', '{[2,3)}', '{empty}', 'new');
+SQL
+catch_up($relay);    # nothing would tell what the dropped types were made of
+query($source, <<'SQL');
 DROP TYPE kafka.mood, old_span, span CASCADE;
 INSERT INTO typed VALUES (3);
 SQL

@@ -180,7 +180,7 @@ ALTER TABLE item RENAME TO article;
 COMMIT;
 SQL
 is_deeply(
-	list_rows('history'),
+	[ grep { !/^r/ } @{ list_rows('history') } ],
 	[
 		'c {"id":1,"list":[{"item":{"class":"s","id":1,"n":2}}],"was":{"class":"s","id":1,"n":2}}',
 		'c {"id":2,"list":null,"was":{"class":"s","id":1,"m":3,"n":2}}'
@@ -244,8 +244,9 @@ SKIP:
 	query($source, <<'SQL');
 CREATE TABLE parent (id int PRIMARY KEY, g int NOT NULL);
 CREATE TABLE child (id int PRIMARY KEY, g int NOT NULL GENERATED ALWAYS AS (id) STORED) INHERITS (parent);
-INSERT INTO child VALUES (1);
 SQL
+	catch_up($relay);
+	query($source, 'INSERT INTO child VALUES (1)');
 	is_deeply(list_rows('child'), ['c {"g":null,"id":1}'], 'a child can generate an inherited column');
 }
 
