@@ -123,13 +123,14 @@ class Comparison:
 
     def identify(self, change, other):
         """A new topic also gets the earlier changes that a pipeline hasn't sent yet. And a Relation message
-        doesn't name the table's parent, so only the survey finds that parent's new name.
+        doesn't name the table's parent, so without event triggers only the survey finds that parent's new name.
 
         A key that names its schema has other bytes in another topic, and so another partition.
         """
         round_, event = self.scenario.round, change.event
         is_moved = "topic" in self.scenario["options"] and MOVED in (change.topic, other.topic)
-        is_moved |= "renamed" in self.scenario["warns"] and self.scenario["layout"] != "one table"
+        is_moved |= (not round_.has_event_triggers and "renamed" in self.scenario["warns"]
+                     and self.scenario["layout"] != "one table")
         has_same_bytes = round_.format == "json" and "schemas" not in round_.options and event.key is not None
         has_same_partition = has_same_bytes or "partition_by" in self.scenario["options"]
         return (event.op, repr(event.key), (event.after or {}).get("v"), is_moved or change.topic,

@@ -282,13 +282,13 @@ class RoundWithRelay(Round):
             scenario.failures.append(("other first rows", f"{ours!s:.600} instead of {theirs!s:.600}"))
 
     def note_causes(self, scenario):
-        """A relay that lags behind two migrations can't always tell which values the first has left."""
+        """Without event triggers a table may be published late."""
         steps = list_steps(scenario)
         is_misplaced = any(NEEDS_PUBLISHING.search(step.sql) for step in steps
                            if self.relay_faults.tenants.get(step.turn) or not self.has_event_triggers)
-        is_migrated = any(step.sql.startswith("ALTER T") for step in steps)
+        is_unreported = not self.has_event_triggers and any(step.sql.startswith("ALTER T") for step in steps)
         scenario.facts = scenario.facts | {"misplaced": is_misplaced or scenario["misplaced"],
-                                           "new_values": scenario["new_values"] or is_migrated}
+                                           "new_values": scenario["new_values"] or is_unreported}
 
     def compare_changes(self, scenario, publishing):
         self.note_causes(scenario)

@@ -2,8 +2,8 @@
 --	  Puts tables into the right publications, and tells the relay from which point on the stream has their changes.
 --
 -- The relay learns a table's name, columns and types from the stream and the catalog.  Neither tells whether the table
--- had rows when it was published, or which parent it had when a row was written.  So a "placement" says that, at the
--- place in the stream where it changes.  For example, CREATE TABLE orders (id int PRIMARY KEY) sends:
+-- had rows when it was published, or which parent it had when a row was written, or that parent's name.  So a "placement"
+-- says that, at the place in the stream where it changes.  For example, CREATE TABLE orders (id int PRIMARY KEY) sends:
 --
 --	{"oid": 16390, "xid": "771", "publication": {"membership": 16395}, "link": {}, "marks": {"empty": true}}
 --
@@ -103,6 +103,9 @@ BEGIN
 		'late', nullif(late AND was_misplaced, false),
 		'awaits_identity', nullif(NOT late AND kafka_relay_NAME.choose_identity(relid) IS NOT NULL, false),
 		'publication', CASE WHEN was_misplaced THEN kafka_relay_NAME.state_publication(relid) END,
+		'named', (SELECT jsonb_build_object('schema', n.nspname, 'name', c.relname)
+			FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+			WHERE c.oid = relid AND c.relhassubclass AND NOT late AND kafka_relay_NAME.find_age(c.xmin) <= 0 LIMIT 1),
 		'link', CASE WHEN NOT late THEN kafka_relay_NAME.state_link(relid) END,
 		'below', CASE WHEN NOT late THEN kafka_relay_NAME.state_partitions(relid) END));
 END $$;

@@ -40,7 +40,7 @@ BEGIN
 		marks := marks - 'empty';
 	END IF;
 	INSERT INTO kafka.relay_placement
-	VALUES (id, earlier || (placement #- '{below, partitions}') || jsonb_build_object('marks', marks))
+	VALUES (id, earlier || (placement #- '{below, partitions}') - 'named' || jsonb_build_object('marks', marks))
 	ON CONFLICT (source_oid) DO UPDATE SET placement = excluded.placement;
 END $$;
 COMMENT ON FUNCTION kafka.relay_keep_placement(jsonb) IS 'internal: keeps a placement for the next description';
@@ -71,7 +71,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_follow_below(jsonb, jsonb) IS 'internal: detaches what a placement does not list';
 
--- A copy follows a new publication and a DETACH at once, because these decide where its next change goes.
+-- A copy follows a new publication, a DETACH and a parent's new name at once, because these decide where the next change
+-- goes.
 CREATE FUNCTION kafka.relay_follow_placement(placement jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -89,8 +90,10 @@ BEGIN
 		RETURN;
 	END IF;
 	received := kafka.relay_place(earlier,
-		CASE WHEN placement -> 'link' = '{}' THEN placement ELSE placement - 'link' END);
+		CASE WHEN placement -> 'link' = '{}' THEN placement ELSE placement - 'link' END)
+		|| coalesce(placement -> 'named', '{}');
 	IF received <> earlier THEN
+		PERFORM kafka.relay_drop_gone(received) WHERE placement ? 'named';
 		PERFORM kafka.relay_leave_parents(copy, '{}') WHERE NOT received ? 'parents';
 		PERFORM kafka.relay_follow_table(received - '{digest, empty}'::text[]
 			|| (placement -> 'marks') - '{attached_empty, empty, provisional}'::text[]
