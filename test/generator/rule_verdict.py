@@ -20,11 +20,14 @@ def check_view(writer, rows):
 
 
 def read_rows(round_, table, records):
-    """Returns the last record of each version. A TOASTed value may come from the row's previous record."""
+    """Returns the last record of each version. A TOASTed value may come from the row's previous record.
+
+    A relay withholds the values that may be hidden ones, even the version. A repair must then send the row.
+    """
     latest, versions = {}, {}
     columns = {column.replace(" ", "_"): column for column in table.columns}
     for event in compare.decode(records, round_.reader, round_.plain):
-        if event.after:
+        if event.after and event.after["v"] is not None:
             row = {columns.get(field, field): value for field, value in event.after.items()}
             previous = latest.get(row["v"] // 1000, {})
             row |= {name: previous[name] for name in previous

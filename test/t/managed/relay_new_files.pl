@@ -99,12 +99,12 @@ is(join(' ', map { scalar(() = consume("nf.public.$_")) } qw(plain plain_doc age
 is(cost_of('TRUNCATE aged_doc; INSERT INTO aged_doc VALUES (1)', 'ALTER TABLE aged_doc ADD stars int DEFAULT 5'),
 	'read: ; warned: aged_doc column_added, aged_doc truncated',
 	'a new column with a default right after TRUNCATE gives only the warnings of these commands');
-is(cost_of('VACUUM FULL plain_doc', rewrite('plain_doc', 'v')), 'read: plain_doc; warned: plain_doc rows_missing',
-	'a rewrite right after VACUUM FULL has the table compared, which finds the new values');
+is(cost_of('VACUUM FULL plain_doc', rewrite('plain_doc', 'v')), 'read: ; warned: plain_doc skipped',
+	'a rewrite right after VACUUM FULL has its warning');
 is(cost_of(\rewrite('plain', 'v'), 'VACUUM FULL plain', 'ALTER TABLE plain SET (fillfactor = 80)'),
 	'read: plain; warned: plain rows_missing', 'an unreported rewrite is noticed behind VACUUM FULL and ALTER TABLE');
 
-my @aged = qw(aged_again aged_bare_twice aged_hidden aged_masked aged_rewritten aged_rewritten_doc aged_sorted);
+my @aged = qw(aged_again aged_bare_twice aged_hidden aged_masked aged_rewritten aged_rewritten_doc);
 is( cost_of(
 		'VACUUM FULL aged_again', \rewrite('aged_again', 'rank'),
 		\rewrite('aged_rewritten_doc', 'rank'), 'VACUUM FULL aged_rewritten_doc',
@@ -115,7 +115,7 @@ is( cost_of(
 		'VACUUM FULL aged_bare_twice',
 		\(rewrite('aged_bare_twice', 'rank') . '; ALTER TABLE aged_bare_twice ALTER rank SET STATISTICS 10'),
 		\(rewrite('aged_sorted', 'v') . '; CLUSTER aged_sorted USING aged_sorted_pkey')),
-	"read: @aged; warned: " . join(', ', map { "$_ rows_missing" } @aged),
+	"read: @aged; warned: " . join(', ', map({ "$_ rows_missing" } @aged), 'aged_sorted skipped'),
 	'an unreported rewrite of an aged table is noticed, although it clears the old default as VACUUM FULL does');
 
 my $alter = query($source, q(SELECT string_agg(format('ALTER PUBLICATION %I SET (publish = ''insert%s@'')', pubname,
