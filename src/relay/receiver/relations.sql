@@ -406,7 +406,8 @@ BEGIN
 			ARRAY(SELECT t FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'type'), hidden,
 			is_unsure OR is_guess, is_guess);
 	END IF;
-	PERFORM kafka.relay_doubt(ARRAY["table"], 'a migration may have changed its rows') FROM kafka.relay_table
+	PERFORM kafka.relay_doubt_inferred(t, rivals IS NULL AND leaf.later -> 'file' <> leaf.earlier -> 'file')
+	FROM kafka.relay_table t
 	WHERE source_oid = (relation ->> 'oid')::oid AND is_unsure AND keeps_rows AND leaf.later IS NOT NULL
 		AND (leaf.copy IS NOT NULL OR rivals IS NOT NULL) AND (doubt IS NULL OR is_changed);
 	PERFORM kafka.relay_mask_rivals(ids, (relation ->> 'oid')::oid, line.later, rivals) WHERE rivals IS NOT NULL;

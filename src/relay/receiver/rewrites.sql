@@ -1,7 +1,7 @@
 -- rewrites.sql
 --	  Records what a rewrite of a table at the source may have changed, so that a repair sends no more than it must.
 --
--- A new relfilenode puts a copy "in doubt", because its rows may have changed outside the stream (doubts.sql).  The two
+-- A new relfilenode puts a copy "in doubt", because its rows may have changed outside the stream (doubts.sql).  The
 -- functions here add fields to the stored description that narrow this down.  ../rewrites.c and
 -- ../supply/unstored_doubts.c read them.
 --
@@ -9,11 +9,14 @@
 -- doubt cancels the field.  "known" is the copy's row in kafka.relay_table from before the description "received".
 
 -- Returns the numbers of the older columns whose stamps "versions" differ between two descriptions, or NULL if one of
--- them has no stamps.  ALTER ... TYPE changes the stamp of its column.
+-- them has no stamps.  ALTER ... TYPE changes the stamp of its column, and may change those of later ones.  But it
+-- creates each index of its column again, so the key's columns don't count while the stamp "keys" stays.
 CREATE FUNCTION kafka.relay_list_rewritten(earlier jsonb, received jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT to_jsonb(ARRAY(SELECT n FROM generate_series(1, length(old) / 8) n
-		WHERE substr(old, 8 * n - 7, 8) <> substr(new, 8 * n - 7, 8)))
+		WHERE substr(old, 8 * n - 7, 8) <> substr(new, 8 * n - 7, 8)
+			AND (received #> '{stamps, keys}' = earlier #> '{stamps, keys}' AND received #> '{primary_key, columns}'
+				@> (kafka.relay_find_column(received, 'number', to_jsonb(n)) -> 'name')) IS NOT TRUE))
 	FROM (SELECT earlier #>> '{stamps, versions}', received #>> '{stamps, versions}') v (old, new)
 	WHERE old || new IS NOT NULL
 $$;
@@ -52,6 +55,20 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_note_rewrite(kafka.relay_table, jsonb, boolean, text) IS
 'internal: the note that a rewrite is the only cause of a doubt';
+
+-- Puts a stored copy in doubt because its columns may not be what a Relation message has suggested.  If a new file is
+-- the only cause, the doubt counts as that of a rewrite, whose columns the survey adds.
+CREATE FUNCTION kafka.relay_doubt_inferred(known kafka.relay_table, is_new_file boolean) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT kafka.relay_doubt(ARRAY[known."table"], 'a migration may have changed its rows');
+	UPDATE kafka.relay_table SET description = description || jsonb_build_object('rewrite',
+		CASE WHEN known.doubt IS NULL THEN '{"columns": []}' ELSE known.description -> 'rewrite' END
+			|| jsonb_build_object('doubts', doubts, 'why', doubt))
+	WHERE "table" = known."table" AND is_new_file
+		AND (known.doubt IS NULL OR known.description #> '{rewrite, doubts}' = to_jsonb(known.doubts));
+$$;
+COMMENT ON FUNCTION kafka.relay_doubt_inferred(kafka.relay_table, boolean) IS
+'internal: doubts a stored copy after a Relation message';
 
 -- Returns the field "old_toasted" if no rewrite has changed the older columns of a table with the doubt "new_file"
 -- since that doubt began, and otherwise {}.  Then the values that a topic lacks, TOASTed or expired, are the old ones.

@@ -42,7 +42,8 @@ SQL
 
 # On Aurora this position may be unrelated to those of the stream.
 query($source, q(CREATE OR REPLACE FUNCTION pg_catalog.pg_current_wal_insert_lsn() RETURNS pg_lsn
-	LANGUAGE sql RETURN '100/0'::pg_lsn));
+	LANGUAGE sql RETURN '100/0'::pg_lsn;
+	CREATE FUNCTION pg_catalog.aurora_version() RETURNS text LANGUAGE sql RETURN '1'));
 
 my $call = background_sql($relay, $create);
 wait_until { count_read_rows() > 0 } 'the first range';

@@ -232,7 +232,7 @@ warnings_after('CREATE TABLE users (id int PRIMARY KEY, secret text, note text)'
 query($relay, q(SELECT kafka.set_table('st', 'users', '{"mask": {"secret": "omit"}}')));
 migrate_unreported($source, q(ALTER TABLE users RENAME secret TO a; ALTER TABLE users DROP note;
 	INSERT INTO users VALUES (1, 'hidden'); ALTER TABLE users DROP a; ALTER TABLE users ADD b text));
-like(warnings_after(), qr/users skipped/, 'a column that may be a hidden one gives a warning');
+like(warnings_after(), qr/users kept_hidden/, 'a column that may be a hidden one gives a warning');
 unlike(join(' ', list_changes('st.public.users')), qr/hidden|^$/, '... and its row comes without the value');
 
 SKIP:

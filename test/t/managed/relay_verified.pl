@@ -176,7 +176,7 @@ my $call = background_sql($relay, q(CALL kafka.repair('vy', 'mixed', true)));
 await_phase($relay, 'reading the table');
 my %plans;
 wait_until { $plans{ query($source, q(SELECT max(query_start) FROM pg_stat_activity
-	WHERE query ~ 'horizon' AND pid <> pg_backend_pid())) }++; keys %plans > 5 } 'several attempts to read';
+	WHERE query ~ 'EXECUTE read_facts' AND pid <> pg_backend_pid())) }++; keys %plans > 5 } 'several attempts to read';
 is(query($relay, 'SELECT round FROM kafka.stat_progress_verify'), 1, 'a repair waits until the source shows a commit');
 query($source, 'ALTER SYSTEM RESET synchronous_standby_names');
 $source->reload;

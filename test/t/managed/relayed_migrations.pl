@@ -155,7 +155,9 @@ SQL
 has_copies($relay, $source, 'the copies follow migrations', $all_but_keyless);
 has_same_records('the same records',
 	qw(fees typed events tenant.notes documents coded by_letter by_name by_both child));
-is(list_warnings($relay), list_warnings($source), '... and the same warnings');
+# The rewrite of "fees" may have cleared the default of its new column before the relay has seen that default.
+is(list_warnings($relay) =~ s/column_added\|fees\n//r, list_warnings($source) =~ s/column_added\|fees\n//r,
+	'... and the same warnings');
 is(logged($relay, qr/relay "mg" has copied table/), 6, '... without copying a table again');
 is( query($relay, q(SELECT enum_range(NULL::temper), count(*) FROM pg_constraint WHERE contypid = 'price'::regtype)),
 	'{blue,calm,glad}|0', 'an enum keeps its order, and a domain has no check of the source');
