@@ -114,7 +114,7 @@ class RoundWithRules(Round):
     def check_view(self, side):
         rows = side.main.query(rule_verdict.READ_VIEW)
         for writer in self.list_intact():
-            self.fail(side, writer, rule_verdict.check_view(writer, rows))
+            self.fail(side, writer, rule_verdict.check_view(writer, rows, may_hide_more=side is not self))
 
     def list_warnings(self, condition="true"):
         self.main.set("search_path", "public")

@@ -1,22 +1,38 @@
 """Compares the topics and kafka.pipeline_columns with the model of a scenario under column_rules."""
 import compare
-from rule_model import CLEAR, count_shown, name_mask
+from rule_model import CLEAR, STRICTEST_FIRST, count_shown, name_mask
 from scenario import Column
 
 READ_VIEW = """SELECT relnamespace::regnamespace, relname, "column", sent_as
 FROM kafka.pipeline_columns JOIN pg_class ON oid = "table"::regclass"""
 
 
-def check_view(writer, rows):
-    """Returns the failures. rows: those of READ_VIEW."""
+def list_differences(writer, rows):
+    """Returns the name, the view's mask and the model's mask of each column that differs. rows: those of READ_VIEW."""
     model = writer.model
     shown = {(schema, table, column): sent_as for schema, table, column, sent_as in rows
              if schema.partition("_")[0] == writer.scenario.schema}
     expected = {(table.schema, table.name, column): name_mask(model.find_mask(table, column))
                 for table in model.list_sent() for column in table.columns}
-    return [("pipeline_columns", f"{'.'.join(name)} is {shown.get(name)} instead of {expected.get(name)} "
-                                 f"after turn {writer.round.turn}")
+    return [(name, shown.get(name), expected.get(name))
             for name in sorted(shown | expected) if shown.get(name) != expected.get(name)]
+
+
+def is_stricter(shown, expected):
+    order = [None, *map(name_mask, [*STRICTEST_FIRST, CLEAR])]
+    return order.index(shown) < order.index(expected)
+
+
+def list_hiding_more(writer, rows):
+    """Returns the schemas and names of the tables in which the view hides more than the model."""
+    return {name[:2] for name, shown, expected in list_differences(writer, rows) if is_stricter(shown, expected)}
+
+
+def check_view(writer, rows, may_hide_more=False):
+    """Returns the failures. A relay may hide more, because it masks each column that may have been a hidden one."""
+    return [("pipeline_columns", f"{'.'.join(name)} is {shown} instead of {expected} after turn {writer.round.turn}")
+            for name, shown, expected in list_differences(writer, rows)
+            if not (may_hide_more and is_stricter(shown, expected))]
 
 
 def read_rows(round_, table, records):
@@ -27,7 +43,7 @@ def read_rows(round_, table, records):
     latest, versions = {}, {}
     columns = {column.replace(" ", "_"): column for column in table.columns}
     for event in compare.decode(records, round_.reader, round_.plain):
-        if event.after and event.after["v"] is not None:
+        if event.after and event.after.get("v") is not None:
             row = {columns.get(field, field): value for field, value in event.after.items()}
             previous = latest.get(row["v"] // 1000, {})
             row |= {name: previous[name] for name in previous
@@ -77,9 +93,12 @@ def check_arrival(writer, round_, table):
 
 def check_tables(writer, round_, warnings):
     """Yields the failures. warnings: the pairs of a table and a kind."""
+    hiding_more = list_hiding_more(writer, round_.main.query(READ_VIEW))
     for table in writer.model.list_sent():
         is_warned = any((each.sql, "not_sent") in warnings for each in (table, table.parent) if each)
-        if writer.model.has_usable_key(table):
+        if (table.schema, table.name) in hiding_more:
+            writer.counts["tables that hide more"] += 1
+        elif writer.model.has_usable_key(table):
             yield from check_arrival(writer, round_, table)
         elif not is_warned:
             yield "no warning", f"the key of {table.sql} is hidden, and it lacks not_sent"
