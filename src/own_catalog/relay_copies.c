@@ -241,7 +241,7 @@ list_described_generated(Oid relid, const char *key)
 List *
 tk_list_uncopied_generated(Oid relid)
 {
-	return list_described_generated(relid, "generated_inputs");
+	return list_concat(list_described_generated(relid, "generated_inputs"), list_described_generated(relid, "coming"));
 }
 
 List *

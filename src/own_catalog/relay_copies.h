@@ -82,10 +82,10 @@ typedef struct TkUnpublishedColumn
 	List	   *inputs;			/* the names of the columns from which it is computed */
 } TkUnpublishedColumn;
 
-/* Returns the same columns as TkUnpublishedColumns. */
+/* Returns the same columns as TkUnpublishedColumns, and those that the copy is about to get. */
 extern List *tk_list_uncopied_generated(Oid relid);
 
-/* Returns those among them that the relay would copy from a source of version 18, as TkUnpublishedColumns. */
+/* Returns the generated columns that the relay would copy from a source of version 18, as TkUnpublishedColumns. */
 extern List *tk_list_unpublished_generated(Oid relid);
 
 #define TK_GENERATED_HINT "Let consumers compute these values, or use ordinary columns at the source."

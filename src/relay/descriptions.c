@@ -38,6 +38,10 @@ static const char table_history[] =
 #include "relay/queries/table_history.inc"
 		   ;
 
+static const char recent_columns[] =
+#include "relay/queries/recent_columns.inc"
+		   ;
+
 /* The digests that this process has last read for a table, and the versions to which they belong */
 typedef struct KnownDigests
 {
@@ -155,4 +159,17 @@ tk_describe_relation(TkSource *source, const TkRelay *relay, const char *relatio
 
 	return tk_text_at(tk_relay_query("SELECT kafka.relay_describe_relation($1::jsonb, $2::jsonb, $3::jsonb)",
 									 TK_ARGS(facts, relation, tk_text_at(history, 0, 0))), 0, 0);
+}
+
+void
+tk_foresee_names(TkSource *source, const TkRelay *relay, const char *relation)
+{
+	TkTextRows	table = tk_relay_query("SELECT $1::jsonb ->> 'oid' WHERE kafka.relay_brings_names($1::jsonb)",
+									   TK_ARGS(relation));
+	TkTextRows	columns;
+
+	if (table.nrows == 0)
+		return;
+	columns = tk_ask_source(source, relay, recent_columns, TK_ARGS(tk_text_at(table, 0, 0)));
+	(void) tk_relay_query("SELECT kafka.relay_foresee_names($1::jsonb)", TK_ARGS(tk_text_at(columns, 0, 0)));
 }

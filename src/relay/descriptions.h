@@ -38,4 +38,7 @@ extern const char *tk_read_digests(TkSource *source, const TkRelay *relay, const
 /* Returns the argument "catalog" of kafka.relay_follow_relation().  relation: that function's other argument. */
 extern const char *tk_describe_relation(TkSource *source, const TkRelay *relay, const char *relation);
 
+/* Before a Relation message with a new name: lets pipelines hide the names that other tables have got meanwhile. */
+extern void tk_foresee_names(TkSource *source, const TkRelay *relay, const char *relation);
+
 #endif							/* TK_RELAY_DESCRIPTIONS_H */

@@ -56,6 +56,9 @@ BEGIN
 	IF NOT FOUND OR kafka.relay_place(received, waiting - 'link') <> received THEN
 		RETURN received;
 	END IF;
+	IF waiting -> 'link' -> 'parents' = received -> 'parents' THEN
+		received := received - 'xid';	-- a reading's "xid" may be younger than a DETACH that is yet to come
+	END IF;
 	RETURN jsonb_build_object('xid', waiting -> 'xid') || received || (waiting -> 'marks') - 'provisional'
 		|| CASE WHEN waiting ? 'publication' AND NOT waiting ? 'late' THEN '{"placed": true}' ELSE '{}' END::jsonb;
 END $$;
@@ -93,7 +96,8 @@ BEGIN
 		CASE WHEN placement -> 'link' = '{}' THEN placement ELSE placement - 'link' END)
 		|| coalesce(placement -> 'named', '{}');
 	IF received <> earlier THEN
-		PERFORM kafka.relay_drop_gone(received) WHERE placement ? 'named';
+		PERFORM kafka.relay_drop_gone(received), kafka.relay_follow_name('TABLE', reltype, received) FROM pg_class
+		WHERE oid = copy AND placement ? 'named' AND NOT kafka.relay_is_reserved((received ->> 'schema')::name);
 		PERFORM kafka.relay_leave_parents(copy, '{}') WHERE NOT received ? 'parents';
 		PERFORM kafka.relay_follow_table(received - '{digest, empty}'::text[]
 			|| (placement -> 'marks') - '{attached_empty, empty, provisional}'::text[]
@@ -112,9 +116,14 @@ COMMENT ON FUNCTION kafka.relay_follow_placement(jsonb) IS 'internal: acts on th
 
 -- Notes that the source has dropped these tables.  Their copies stay until the next survey, or until another copy needs
 -- their name or bound.  So pipelines see DROP TABLE orders and ALTER TABLE orders_v2 RENAME TO orders in one transaction.
+-- A default partition needs a dropped partition's bound at once.
 CREATE FUNCTION kafka.relay_note_gone(tables oid[]) RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	DELETE FROM kafka.relay_placement WHERE source_oid = ANY (tables);
 	UPDATE kafka.relay_table SET description = description - 'digest' || '{"gone": true}' WHERE source_oid = ANY (tables);
+	SELECT kafka.relay_follow_drops(array_agg("table"), '{}') FROM kafka.relay_table WHERE source_oid = ANY (tables)
+	HAVING bool_or(EXISTS (SELECT FROM pg_inherits JOIN pg_partitioned_table ON partrelid = inhparent
+		JOIN kafka.relay_table p ON p."table" = inhparent
+		WHERE inhrelid = relay_table."table" AND partdefid <> 0 AND p.source_oid <> ALL (tables)));
 $$;
 COMMENT ON FUNCTION kafka.relay_note_gone(oid[]) IS 'internal: notes the tables that the source has dropped';
 

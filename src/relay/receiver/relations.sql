@@ -28,7 +28,8 @@ $$;
 COMMENT ON FUNCTION kafka.relay_has_identity(jsonb, jsonb) IS 'internal: compares replica identities';
 
 -- Does a message need no look at the catalog?  After DROP note and ADD note it looks as before, which matters only to a
--- hidden column and to stored rows.  The OIDs below 10000 are the same on all servers.
+-- hidden column and to stored rows.  Another partition's message may have altered the copy through its parent.  The OIDs
+-- below 10000 are the same on all servers.
 CREATE FUNCTION kafka.relay_trusts_relation(relation jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
@@ -39,12 +40,15 @@ BEGIN
 				SELECT FROM ROWS FROM (jsonb_array_elements(kafka.relay_set_computed_aside(description) -> 'columns'),
 						jsonb_array_elements(relation -> 'columns')) p (d, r)
 					LEFT JOIN pg_attribute a ON a.attrelid = "table" AND a.attname = (d ->> 'name')::name
-				WHERE ((d -> 'name', d -> 'typmod') = (r -> 'name', r -> 'typmod')
+				WHERE ((d -> 'name', d -> 'typmod') = (r -> 'name', r -> 'typmod') AND a.attnum > 0
 					AND NOT (a.attnotnull AND r -> 'nullable' = 'true')
 					AND (d -> 'type' = jsonb_build_object('oid', r -> 'type')
 						OR (a.atttypid = (r ->> 'type')::oid AND a.atttypid < 10000))) IS NOT TRUE)
 			AND kafka.relay_list_hidden("table") = '{}' AND NOT description @? '$.reading.hidden[*]'
 			AND NOT keeps_rows AND NOT EXISTS (SELECT FROM kafka.relay_placement p WHERE p.source_oid = t.source_oid)
+			AND NOT (description ? 'parents' AND EXISTS (SELECT FROM kafka.relay_table p
+				WHERE p.source_oid = ANY (kafka.relay_list_copied_ancestry(ARRAY[t.source_oid]))
+					AND p.source_oid <> t.source_oid AND p.description ? 'reading'))
 		FROM kafka.relay_table t
 		WHERE source_oid = (relation ->> 'oid')::oid AND EXISTS (SELECT FROM pg_class WHERE oid = "table"));
 END $$;
@@ -374,7 +378,13 @@ BEGIN
 	END IF;
 	leaf.earlier := kafka.relay_inherit_lost(leaf.earlier, line.earlier, hidden);
 	inferred := kafka.relay_infer_table(relation, catalog, leaf.earlier, leaf.later, hidden);
-	is_changed := inferred <> leaf.earlier OR leaf.copy IS NULL OR waiting IS NOT NULL;
+	is_changed := inferred <> leaf.earlier OR leaf.copy IS NULL OR waiting IS NOT NULL OR EXISTS (
+		-- Another partition's message may have shown a migration that the source has undone since.
+		SELECT FROM unnest(line.earlier, line.later) l (earlier, later),
+			kafka.relay_infer_ancestor(l.earlier, l.later, inferred, leaf.earlier, leaf.later) d
+		WHERE l.earlier ? 'reading' AND d -> 'oid' <> relation -> 'oid' AND EXISTS (
+			SELECT FROM unnest('{$.columns.name, $.columns.type, $.columns.typmod}'::jsonpath[]) part
+			WHERE jsonb_path_query_array(d, part) <> jsonb_path_query_array(l.earlier, part)));
 	ids := ARRAY(SELECT (d ->> 'oid')::oid FROM unnest(line.earlier) d);
 
 	-- A dropped table owes no masks.  In later messages a hidden column can only stand further left, and the tap

@@ -185,6 +185,7 @@ tk_follow_relation(StringInfoData message, const Bitmapset *nullable)
 	if (hash != 0 && hash == unchanged->hash)
 		return false;
 	catalog = read_catalog(relation);
+	tk_foresee_names(connect_for_catalog(), tk_tapped_relay, relation);
 	if (tk_relay_query("SELECT WHERE kafka.relay_follow_relation($1::jsonb, $2::jsonb)",
 					   TK_ARGS(relation, catalog)).nrows == 0)
 	{

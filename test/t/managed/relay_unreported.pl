@@ -112,6 +112,17 @@ my %cases = (
 		[ 'CREATE TABLE T_2 (z int, note text, email text, id int NOT NULL); ALTER TABLE T_2 DROP z;
 			ALTER TABLE T ATTACH PARTITION T_2 FOR VALUES IN (2)',
 			q(INSERT INTO T VALUES (2, 'n', 'secret')), 'ALTER TABLE T DROP email, ADD c text' ], 'c {id:2,note:n}' ],
+	# Each partition sees only one of two migrations, of which the second undoes the first.
+	undone => [ "(id int PRIMARY KEY, c text) $tree; CREATE TABLE T_2 PARTITION OF T FOR VALUES IN (2)", {},
+		[ 'ALTER TABLE T DROP c; INSERT INTO T VALUES (1)', q(ALTER TABLE T ADD c text; INSERT INTO T VALUES (2, 'c')) ],
+		'c {id:1} c {c:c,id:2}' ],
+	taken_back => [ "(id int PRIMARY KEY) $tree; CREATE TABLE T_2 PARTITION OF T FOR VALUES IN (2)", {},
+		[ 'ALTER TABLE T ADD c int; INSERT INTO T VALUES (1, 1)', 'ALTER TABLE T DROP c; INSERT INTO T VALUES (2)' ],
+		'c {c:1,id:1} c {id:2}' ],
+	renamed_back => [ '(id int PRIMARY KEY, c int); CREATE TABLE T_1 (PRIMARY KEY (id)) INHERITS (T)', {},
+		[ 'ALTER TABLE T RENAME c TO d; INSERT INTO T VALUES (1, 1)',
+			'ALTER TABLE T RENAME d TO c; INSERT INTO T_1 VALUES (2, 2); INSERT INTO T VALUES (3, 3)' ],
+		qr/^c \{d:1,id:1\} .*c \{c:3,id:3\}$/ ],
 	rebound => [ "(id int PRIMARY KEY) $tree", {},
 		['ALTER TABLE T DETACH PARTITION T_1; ALTER TABLE T ATTACH PARTITION T_1 FOR VALUES IN (1, 2);
 			INSERT INTO T VALUES (2)'], 'c {id:2}' ],
@@ -196,6 +207,35 @@ is_deeply(fold_topic('ru.public.owed'), ['{"city":"c","id":1,"note":"n"}'],
 is(scalar(grep { /secret/ } map { list_changes("ru.public.$_") } keys %cases, qw(readded rekeyed_rival)), 0,
 	'no record has a hidden value');
 is(logged($relay, qr/secret/), 0, '... nor has the log');
+
+# The relay sees none of these tables in the catalog before their rows.
+query($source, <<'SQL');
+CREATE TABLE days (day int) PARTITION BY LIST (day);
+CREATE TABLE days_1 PARTITION OF days FOR VALUES IN (1);
+CREATE TABLE days_rest PARTITION OF days DEFAULT;
+CREATE TABLE visits (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE TABLE visits_1 PARTITION OF visits DEFAULT;
+CREATE TABLE members (id int PRIMARY KEY, phone text);
+INSERT INTO members VALUES (1, 'secret');
+CREATE TYPE colour AS ENUM ('red');
+CREATE TABLE cars (id int PRIMARY KEY, colour colour);
+SQL
+catch_up($relay);
+query($relay, q(SELECT kafka.set_table('ru', 'members', '{"mask": {"phone": "omit"}}')));
+my $log = -s $relay->logfile;
+query($source, $_) foreach 'BEGIN; DROP TABLE days_1; INSERT INTO days VALUES (1); COMMIT',
+  'BEGIN; ALTER TABLE visits RENAME TO stays; INSERT INTO stays VALUES (1); COMMIT',
+  'BEGIN; ALTER TABLE members RENAME phone TO mobile; CREATE TABLE saved (LIKE members INCLUDING ALL);
+	INSERT INTO saved TABLE members; COMMIT',
+  q(ALTER TYPE colour ADD VALUE 'blue'; INSERT INTO cars VALUES (1, 'blue')),
+  'BEGIN; CREATE TABLE brief (id int PRIMARY KEY); INSERT INTO brief VALUES (1); DROP TABLE brief; COMMIT';
+catch_up($relay);
+is(query($relay, 'TABLE days'), 1, "a default partition takes the row of a dropped one");
+is(list_rows('stays'), 'c {id:1}', 'the rows of a renamed partitioned table have the new topic at once');
+is(list_rows('saved'), 'c {id:1}', 'a backup lacks a hidden column that has just been renamed');
+is(list_rows('cars'), 'c {colour:blue,id:1}', 'a new label is sent');
+is(list_rows('brief'), 'c {id:1}', 'a table that is created, written and dropped in one transaction is sent');
+ok(!logged($relay, qr/ERROR/, $log), '... and nothing of this causes a failure');
 
 # These two commands don't wait for a writer, whose rows then arrive after their description.
 my $writer = open_session($source);
