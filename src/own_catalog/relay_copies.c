@@ -292,6 +292,14 @@ tk_has_relay(void)
 	return OidIsValid(tk_own_table("relay")) && tk_find_row("relay", NULL) != NULL;
 }
 
+bool
+tk_may_fill_new_copy(void)
+{
+	const char *is_empty = GetConfigOption("kafka_relay.creates_empty", true, false);
+
+	return tk_has_relay() && (is_empty == NULL || strcmp(is_empty, "on") != 0);
+}
+
 void
 tk_refuse_on_relay(const char *option, const char *what, const char *detail)
 {

@@ -23,6 +23,9 @@ extern bool tk_is_relay_mending(void);
 
 extern bool tk_has_relay(void);
 
+/* Within CREATE TABLE: may the table be a copy that gets rows which the stream lacks? */
+extern bool tk_may_fill_new_copy(void);
+
 /* Raises an error about a value of this option if the database has a relay.  "what" names the pipeline. */
 extern void tk_refuse_on_relay(const char *option, const char *what, const char *detail);
 

@@ -371,7 +371,8 @@ tk_warn_of_repeated_events(const TkDefinition *d, Oid relid, bool created)
 
 	if (entry == NULL || !entry->outbox || !tk_options_of(d)->snapshot)
 		return;
-	if (!tk_sends_any_rows(d, relid) && !(created ? tk_has_relay() : tk_has_doubted_copy(tk_sent_leaves_of(d, relid))))
+	if (!tk_sends_any_rows(d, relid) &&
+		!(created ? tk_may_fill_new_copy() : tk_has_doubted_copy(tk_sent_leaves_of(d, relid))))
 		return;
 	warning.reason = psprintf("Kafka may get events of outbox %s twice, because all its rows are sent after a swap",
 							  tk_qualified_name(relid));

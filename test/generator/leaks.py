@@ -15,7 +15,7 @@ IN_BASE64 = {skipped: re.compile(base64.b64encode(WORD[skipped:skipped + 3]) + r
 # A relay has all values in its copies, and their keys and defaults in these tables, which only superusers can read.
 LIST_RELATIONS = """SELECT relname FROM pg_class
 WHERE relnamespace = 'kafka'::regnamespace AND relkind IN ('r', 'v')
-    AND relname NOT IN ('relay_key', 'relay_range', 'relay_supply', 'relay_table', 'relay_wanted')"""
+    AND relname NOT IN ('relay_key', 'relay_range', 'relay_reading', 'relay_supply', 'relay_table', 'relay_wanted')"""
 
 
 def write_mark(schema, number):

@@ -64,10 +64,10 @@ SELECT public.run(calls) FROM aside.calls ORDER BY number"""
 CREATE_CALL = """
 CREATE FUNCTION public.read_facts(oid[], oid[], jsonb) RETURNS TABLE (key text, fact json) LANGUAGE sql
 SET search_path = pg_catalog SET jit = off AS $facts$""" + CATALOG_FACTS + """$facts$;
-CREATE FUNCTION public.call_relay(schema regnamespace, statement text) RETURNS void
+CREATE FUNCTION public.call_relay(schema text, statement text) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog AS $$
     SELECT kafka_relay_generated.repeat('table', oid) FROM pg_class
-    WHERE relnamespace = schema AND relkind IN ('r', 'p') AND kafka_relay_generated.is_misplaced(oid)
+    WHERE relnamespace = to_regnamespace(schema) AND relkind IN ('r', 'p') AND kafka_relay_generated.is_misplaced(oid)
     ORDER BY kafka_relay_generated.count_ancestors(oid);
     INSERT INTO aside.calls (schema, statement, facts)
     SELECT schema, statement, jsonb_object_agg(key, fact) FROM public.read_facts(

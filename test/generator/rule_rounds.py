@@ -111,10 +111,15 @@ class RoundWithRules(Round):
     def fail(self, side, writer, failures):
         writer.scenario.failures += [(kind + " on the relay" * (side is not self), text) for kind, text in failures]
 
+    def may_hide_more(self, side, writer):
+        """Only a relay may, and only after a migration."""
+        return side is not self and any(step.turn > 0 and step.sql.startswith(("ALTER", "CREATE", "DROP"))
+                                        for step in writer.scenario.steps)
+
     def check_view(self, side):
         rows = side.main.query(rule_verdict.READ_VIEW)
         for writer in self.list_intact():
-            self.fail(side, writer, rule_verdict.check_view(writer, rows, may_hide_more=side is not self))
+            self.fail(side, writer, rule_verdict.check_view(writer, rows, self.may_hide_more(side, writer)))
 
     def list_warnings(self, condition="true"):
         self.main.set("search_path", "public")
@@ -174,7 +179,8 @@ class RoundWithRules(Round):
             warnings = side.list_warnings()
             for writer in self.list_intact():
                 self.fail(side, writer, side.search.list_leaks(writer.marked - writer.model.released))
-                self.fail(side, writer, rule_verdict.check_tables(writer, side, warnings))
+                may_hide_more = self.may_hide_more(side, writer)
+                self.fail(side, writer, rule_verdict.check_tables(writer, side, warnings, may_hide_more))
                 writer.scenario.warnings += [each for each in warnings
                                              if re.match(f"{writer.scenario.schema}[._]", each[0] or "")]
         for writer in self.list_intact():

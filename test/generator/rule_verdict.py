@@ -28,7 +28,7 @@ def list_hiding_more(writer, rows):
     return {name[:2] for name, shown, expected in list_differences(writer, rows) if is_stricter(shown, expected)}
 
 
-def check_view(writer, rows, may_hide_more=False):
+def check_view(writer, rows, may_hide_more):
     """Returns the failures. A relay may hide more, because it masks each column that may have been a hidden one."""
     return [("pipeline_columns", f"{'.'.join(name)} is {shown} instead of {expected} after turn {writer.round.turn}")
             for name, shown, expected in list_differences(writer, rows)
@@ -91,9 +91,9 @@ def check_arrival(writer, round_, table):
                                 f"instead of {compare.abridge(texts[0])} with the mask {mask}")
 
 
-def check_tables(writer, round_, warnings):
+def check_tables(writer, round_, warnings, may_hide_more):
     """Yields the failures. warnings: the pairs of a table and a kind."""
-    hiding_more = list_hiding_more(writer, round_.main.query(READ_VIEW))
+    hiding_more = list_hiding_more(writer, round_.main.query(READ_VIEW)) if may_hide_more else set()
     for table in writer.model.list_sent():
         is_warned = any((each.sql, "not_sent") in warnings for each in (table, table.parent) if each)
         if (table.schema, table.name) in hiding_more:

@@ -155,6 +155,7 @@ DECLARE
 	stores boolean;
 	automatic boolean;
 	is_child boolean := kafka.relay_is_unmatched_child(known."table", received);
+	is_filled boolean := received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle;
 BEGIN
 	IF NOT is_new THEN
 		PERFORM kafka.relay_follow_name('TABLE', (SELECT reltype FROM pg_class WHERE oid = known."table"), received);
@@ -169,13 +170,14 @@ BEGIN
 		BEGIN
 			IF is_new THEN
 				SELECT * INTO stores, automatic FROM kafka.relay_choose_first_mode(received);
-				PERFORM set_config('kafka_relay.creates_child', CASE WHEN is_child THEN 'on' ELSE 'off' END, true);
+				PERFORM set_config('kafka_relay.creates_child', CASE WHEN is_child THEN 'on' ELSE 'off' END, true),
+					set_config('kafka_relay.creates_empty', CASE WHEN is_filled THEN 'on' ELSE 'off' END, true);
 				INSERT INTO kafka.relay_table ("table", source_oid, is_automatic, is_empty, filled)
-				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid, automatic, true,
-					received ? 'empty' AND received ?| '{membership, inserts_published}' AND NOT has_obstacle)
+				VALUES (kafka.relay_create_table(received), (received ->> 'oid')::oid, automatic, true, is_filled)
 				RETURNING * INTO known;
 				PERFORM kafka.relay_mark_copy(known."table", received, is_child);
-				PERFORM set_config('kafka_relay.creates_child', 'off', true);
+				PERFORM set_config('kafka_relay.creates_child', 'off', true),
+					set_config('kafka_relay.creates_empty', 'off', true);
 				IF NOT stores THEN
 					PERFORM kafka.relay_set_mode(ARRAY[known."table"], false, 'unstored');
 					SELECT * INTO known FROM kafka.relay_table WHERE "table" = known."table";

@@ -256,6 +256,9 @@ CREATE TYPE span AS RANGE (subtype = int);
 CREATE TYPE mood AS ENUM ('new');
 ALTER TYPE kafka.mood ADD VALUE 'glad';
 ALTER TYPE kafka.pair RENAME ATTRIBUTE x TO y;
+SQL
+catch_up($relay);    # the stream doesn't show an attribute's name
+query($source, <<'SQL');
 ALTER TABLE typed ADD r span[], ADD n mood;
 INSERT INTO typed VALUES (2, '{glad}', '{(2)}', '{[2,3)}', '{empty}', 'new');
 SQL
