@@ -318,7 +318,7 @@ tk_is_survey_followed(void)
 
 /*
  * A Relation message doesn't show a partition's bound, which the source may have changed without its event triggers.  A
- * reading would be followed only after the change at which the apply worker fails, so this bound doesn't wait in the queue.
+ * reading would be followed only after the change at which the apply worker fails, so this bound skips the queue.
  */
 void
 tk_follow_failed_table(const TkRelay *relay, const TkApplyError *error)

@@ -5,8 +5,8 @@
 -- transaction takes one that is free.  The kind "all" has all operations, and "inserts" has inserts and TRUNCATE.
 --
 -- PostgreSQL refuses the UPDATEs of a table that has lost its key until it has left "all".  If other migrations have
--- locked the publications, the table is lent REPLICA IDENTITY FULL instead.  Its copy keeps the table's own identity, and
--- it counts as misplaced.  So the relay leaves out its updates and deletes, tries the move again, and compares it
+-- locked the publications, the table is lent REPLICA IDENTITY FULL instead.  Its copy keeps the table's own identity,
+-- and it counts as misplaced.  So the relay leaves out its updates and deletes, tries the move again, and compares it
 -- afterwards.
 
 -- Returns the table's row in the relay's publications.  If it has several, one of the kind "all" counts.  The kind is

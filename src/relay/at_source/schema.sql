@@ -101,7 +101,8 @@ BEGIN
 	END LOOP;
 	IF kafka_relay_NAME.settings() -> 'set_replica_identity' <> 'false'
 		AND kafka_relay_NAME.settings() @> '{"event_triggers": true}'
-		AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = 'kafka_relay_NAME.message'::regclass AND tgname = 'identify')
+		AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = 'kafka_relay_NAME.message'::regclass
+			AND tgname = 'identify')
 	THEN
 		DROP TRIGGER IF EXISTS give ON kafka_relay_NAME.message;
 		CREATE CONSTRAINT TRIGGER identify AFTER INSERT ON kafka_relay_NAME.message INITIALLY DEFERRED FOR EACH ROW

@@ -3,7 +3,8 @@
 --
 -- To plan a query, PostgreSQL evaluates the constant parts of index expressions, index predicates and extended
 -- statistics.  These could call a function or operator that no superuser owns, or the constraint of a domain.  Built-in
--- objects have no rows in pg_depend.  So an index on lower(email), or one WHERE state = 'open' for an enum, is harmless.
+-- objects have no rows in pg_depend.  So an index on lower(email), or one WHERE state = 'open' for an enum, is
+-- harmless.
 --
 -- There is no row if the owner has the session's rights anyway.  CHECK constraints don't count, because reads turn
 -- constraint_exclusion off.

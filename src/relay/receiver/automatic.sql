@@ -79,9 +79,11 @@ BEGIN
 		FROM jsonb_array_elements(facts) WITH ORDINALITY f (of_table, place)
 			JOIN kafka.relay_table t ON t.source_oid = (of_table ->> 'oid')::oid,
 			kafka.relay_make_plan(of_table, NULL, false) plan,
-			CAST(CASE WHEN plan ? 'key' AND NOT t.description ? 'bound' THEN '0' ELSE plan ->> 'size' END AS bigint) bytes
+			CAST(CASE WHEN plan ? 'key' AND NOT t.description ? 'bound' THEN '0'
+				ELSE plan ->> 'size' END AS bigint) bytes
 		WHERE of_table ? 'name' AND bytes IS NOT NULL
-			AND (t.source_bytes IS NULL OR (t.has_ranges, t.is_withheld) IS DISTINCT FROM (plan ? 'key', plan ? 'remedy')));
+			AND (t.source_bytes IS NULL OR (t.has_ranges, t.is_withheld) IS DISTINCT
+				FROM (plan ? 'key', plan ? 'remedy')));
 END $$;
 COMMENT ON FUNCTION kafka.relay_measure_tables(jsonb, text[]) IS 'internal: the sizes of tables at the source';
 

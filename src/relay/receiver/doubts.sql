@@ -146,7 +146,8 @@ DECLARE
 	has_all_truncates boolean := received #> '{stamps, publication}' = earlier #> '{stamps, publication}';
 	keeps_values boolean := has_new_file AND kafka.relay_keeps_values(earlier, received);
 	is_rewritten boolean := has_new_file AND NOT (keeps_values OR earlier ? 'truncated')
-		AND (kafka.relay_shows_rewrite(earlier, received) OR NOT (is_late OR received @> '{"stamps": {"old_file": true}}'));
+		AND (kafka.relay_shows_rewrite(earlier, received)
+			OR NOT (is_late OR received @> '{"stamps": {"old_file": true}}'));
 BEGIN
 	SELECT * INTO why, difference, kind
 	FROM kafka.relay_choose_doubt(CASE WHEN is_rewritten THEN earlier ELSE earlier - 'file' END, received, is_late,

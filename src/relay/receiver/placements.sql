@@ -74,8 +74,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_follow_below(jsonb, jsonb) IS 'internal: detaches what a placement does not list';
 
--- A copy follows a new publication, a DETACH and a parent's new name at once, because these decide where the next change
--- goes.
+-- A copy follows a new publication, a DETACH and a parent's new name at once, because these decide where the next
+-- change goes.
 CREATE FUNCTION kafka.relay_follow_placement(placement jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -103,7 +103,8 @@ BEGIN
 			|| (placement -> 'marks') - '{attached_empty, empty, provisional}'::text[]
 			|| jsonb_build_object('is_placement', true, 'xid', placement -> 'xid'), placement ? 'late');
 	END IF;
-	IF kafka.relay_place(received, placement) <> received OR placement -> 'marks' ? 'provisional' <> earlier ? 'provisional'
+	IF kafka.relay_place(received, placement) <> received
+		OR placement -> 'marks' ? 'provisional' <> earlier ? 'provisional'
 	THEN
 		PERFORM kafka.relay_keep_placement(placement - 'publication' || jsonb_build_object('marks',
 			(placement -> 'marks') - '{moved, moved_empty, written}'::text[]));
@@ -115,11 +116,13 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_follow_placement(jsonb) IS 'internal: acts on the placement of a table';
 
 -- Notes that the source has dropped these tables.  Their copies stay until the next survey, or until another copy needs
--- their name or bound.  So pipelines see DROP TABLE orders and ALTER TABLE orders_v2 RENAME TO orders in one transaction.
--- A default partition needs a dropped partition's bound at once.
-CREATE FUNCTION kafka.relay_note_gone(tables oid[]) RETURNS void LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+-- their name or bound.  So pipelines see DROP TABLE orders and ALTER TABLE orders_v2 RENAME TO orders in one
+-- transaction.  A default partition needs a dropped partition's bound at once.
+CREATE FUNCTION kafka.relay_note_gone(tables oid[]) RETURNS void LANGUAGE sql SET search_path = pg_catalog,
+	pg_temp AS $$
 	DELETE FROM kafka.relay_placement WHERE source_oid = ANY (tables);
-	UPDATE kafka.relay_table SET description = description - 'digest' || '{"gone": true}' WHERE source_oid = ANY (tables);
+	UPDATE kafka.relay_table SET description = description - 'digest' || '{"gone": true}'
+		WHERE source_oid = ANY (tables);
 	SELECT kafka.relay_follow_drops(array_agg("table"), '{}') FROM kafka.relay_table WHERE source_oid = ANY (tables)
 	HAVING bool_or(EXISTS (SELECT FROM pg_inherits JOIN pg_partitioned_table ON partrelid = inhparent
 		JOIN kafka.relay_table p ON p."table" = inhparent

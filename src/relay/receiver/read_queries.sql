@@ -45,7 +45,8 @@ COMMENT ON FUNCTION kafka.relay_compose_error(text, text, text) IS 'internal: a 
 CREATE FUNCTION kafka.relay_compose_refusal(plan jsonb) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	RETURN (SELECT kafka.relay_compose_error('XX002', reason, hint) FROM kafka.relay_describe_skipping(plan ->> 'name'));
+	RETURN (SELECT kafka.relay_compose_error('XX002', reason, hint)
+		FROM kafka.relay_describe_skipping(plan ->> 'name'));
 END $$;
 COMMENT ON FUNCTION kafka.relay_compose_refusal(jsonb) IS 'internal: a part of a query at the source';
 

@@ -28,8 +28,8 @@ $$;
 COMMENT ON FUNCTION kafka.relay_has_identity(jsonb, jsonb) IS 'internal: compares replica identities';
 
 -- Does a message need no look at the catalog?  After DROP note and ADD note it looks as before, which matters only to a
--- hidden column and to stored rows.  Another partition's message may have altered the copy through its parent.  The OIDs
--- below 10000 are the same on all servers.
+-- hidden column and to stored rows.  Another partition's message may have altered the copy through its parent.  The
+-- OIDs below 10000 are the same on all servers.
 CREATE FUNCTION kafka.relay_trusts_relation(relation jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
@@ -165,8 +165,8 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_infer_table(jsonb, jsonb, jsonb, jsonb, text[]) IS
 'internal: the description of the table of a Relation message';
 
--- Does the catalog account for all that a message has shown?  Then no command has rewritten a value, and each column has
--- a type that one of the descriptions gives it.
+-- Does the catalog account for all that a message has shown?  Then no command has rewritten a value, and each column
+-- has a type that one of the descriptions gives it.
 CREATE FUNCTION kafka.relay_is_explained(inferred jsonb, earlier jsonb, later jsonb) RETURNS boolean
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT (later -> 'file' = earlier -> 'file' OR kafka.relay_keeps_values(earlier, later)) IS TRUE AND NOT EXISTS (
@@ -308,7 +308,8 @@ CREATE FUNCTION kafka.relay_make_way(inferred jsonb, catalog jsonb) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	WITH holder AS (
 		UPDATE kafka.relay_table t
-		SET description = description - 'digest' || jsonb_build_object('schema', later -> 'schema', 'name', later -> 'name')
+		SET description = description - 'digest' || jsonb_build_object('schema', later -> 'schema', 'name',
+			later -> 'name')
 		FROM jsonb_array_elements(catalog -> 'tables') later
 		WHERE "table" = to_regclass(format('%I.%I', inferred ->> 'schema', inferred ->> 'name'))
 			AND source_oid = (later ->> 'oid')::oid AND later -> 'oid' <> inferred -> 'oid'

@@ -12,7 +12,8 @@ DECLARE
 	parent regclass;
 BEGIN
 	PERFORM kafka.relay_detach_unlisted(relid, received) WHERE received ? 'partitions';
-	PERFORM kafka.relay_leave_parents(relid, CASE WHEN earlier -> 'bound' <> received -> 'bound' THEN '{}' ELSE parents END);
+	PERFORM kafka.relay_leave_parents(relid, CASE WHEN earlier -> 'bound' <> received -> 'bound' THEN '{}'
+		ELSE parents END);
 	FOR command IN
 		-- A key whose column is renamed stays, because it is found among the columns under its old name.
 		SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', relid, k.name)

@@ -50,7 +50,8 @@ CREATE FUNCTION kafka.relay_list_suspects(whole regtype, catalog jsonb) RETURNS 
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT t FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'type'
 	UNION ALL
-	SELECT description - '{labels, columns}'::text[] FROM kafka.relay_list_parts(whole) JOIN kafka.relay_type USING (type)
+	SELECT description - '{labels, columns}'::text[] FROM kafka.relay_list_parts(whole)
+		JOIN kafka.relay_type USING (type)
 	WHERE NOT catalog -> 'types' @> jsonb_build_array(jsonb_build_object('oid', source_oid::bigint))
 $$;
 COMMENT ON FUNCTION kafka.relay_list_suspects(regtype, jsonb) IS 'internal: the types that may have refused a value';
@@ -66,7 +67,8 @@ DECLARE
 	literal text := substring(failure FROM '^malformed record literal: "(.*)"$');
 BEGIN
 	IF starts_with(failure, no_label) THEN
-		PERFORM kafka.relay_follow_label(copy, known, later -> 'labels', left(substr(failure, length(no_label) + 1), -1));
+		PERFORM kafka.relay_follow_label(copy, known, later -> 'labels',
+			left(substr(failure, length(no_label) + 1), -1));
 	ELSIF later ? 'columns' THEN
 		PERFORM kafka.relay_follow_type(later - 'digest' || jsonb_build_object('altered', true, 'columns',
 			CASE WHEN literal IS NULL THEN later -> 'columns' ELSE kafka.relay_choose_fields(

@@ -213,13 +213,17 @@ query($relay, q(CALL kafka.drop_pipeline('dated_stops', force => true)));
 query($relay, 'DROP TABLE by_key, by_partition_by');
 
 create_storing_relay($relay, 'dated', $source);
-my $marks = 0;
+my $marks  = 0;
+my $shapes = q(SELECT relname, attname, atttypid::regtype, attnotnull, relreplident
+	FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
+	WHERE relname ~ '^t\d' AND relkind IN ('r', 'p') AND attnum > 0 AND NOT attisdropped ORDER BY 1, 2);
 run_cases(
 	'dated_copies', $source, $relay,
 	sub {
 		$marks++;
 		query($source, "INSERT INTO marks VALUES ($marks)");
 		wait_until { query($relay, 'SELECT count(*) FROM marks') == $marks } 'the relay to apply all';
+		wait_until { query($relay, $shapes) eq query($source, $shapes) } 'the copies to follow';
 	});
 
 done_testing();

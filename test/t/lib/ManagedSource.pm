@@ -195,8 +195,8 @@ sub withhold_values
 	return $locker;
 }
 
-# Lets the relay's reads of the TOASTed values of UPDATEs find no row. So each such record has placeholders, and the whole
-# row follows. Such a read takes no row unless its snapshot sees the UPDATE (src/relay/tap/value_reads.c).
+# Lets the relay's reads of the TOASTed values of UPDATEs find no row. So each such record has placeholders, and the
+# whole row follows. Such a read takes no row unless its snapshot sees the UPDATE (src/relay/tap/value_reads.c).
 sub read_no_values
 {
 	my ($source) = @_;

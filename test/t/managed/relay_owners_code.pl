@@ -58,7 +58,8 @@ query($relay, "CALL kafka.create_relay('oc', " . quote(address_of($source) . ' u
 create_pipeline($relay, 'oc', options => { include => 'public\..*', topic_partitions => 1, auto_repair => 'off' });
 is(count_records($_), 3, "table $_ gets its snapshot") foreach qw(plain later indexed measured graded);
 is(list_stored(), 'graded indexed measured', "only the tables with code of their owner are stored");
-is(logged($source, qr/COPY public\.(plain|later)/), 0, 'built-in functions and those of extensions leave a table its ranges');
+is(logged($source, qr/COPY public\.(plain|later)/), 0,
+	'built-in functions and those of extensions leave a table its ranges');
 
 # The tap keeps its plan from the first UPDATE, and the new index comes without a description.
 query($source, q(UPDATE later SET email = 'a' WHERE id = 1));
@@ -67,7 +68,8 @@ query($source, q(SET ROLE app; CREATE INDEX ON later ((id + tell())); UPDATE lat
 query($relay, q(SELECT kafka.resync('oc', 'later')));
 wait_until { list_stored() =~ /later/ } 'the stored table';
 catch_up($relay);
-is(verify($relay, 'oc', 'later'), 'equal: 3 matching', 'a table that loses its ranges keeps its snapshot and its values');
+is(verify($relay, 'oc', 'later'), 'equal: 3 matching',
+	'a table that loses its ranges keeps its snapshot and its values');
 is(query($relay, 'SELECT count(*) FROM kafka.warnings'), 0, 'that table needs no warning');
 
 is(query($relay, <<'SQL') =~ s/.*\n//sr, 't', 'such a table stays stored whatever its size is');

@@ -67,7 +67,8 @@ foreach my $user (1 .. 10)
 	$entries //= count_entries('kafka_relay\.(request|keys)|^COPY');
 }
 is(count_rows('users'), 10, 'each row has come whole');
-is(count_entries('kafka_relay\.(request|keys)|^COPY'), $entries, 'a further read of a table makes no entry in pg_stat_statements');
+is(count_entries('kafka_relay\.(request|keys)|^COPY'), $entries,
+	'a further read of a table makes no entry in pg_stat_statements');
 query($source, 'ALTER ROLE reader NOBYPASSRLS');
 query($relay, q(SELECT kafka.resync('sp', 'of_bound')));
 wait_until { query($relay, 'SELECT count(*) FROM kafka.warnings') } 'the warning';

@@ -114,7 +114,8 @@ my %cases = (
 			q(INSERT INTO T VALUES (2, 'n', 'secret')), 'ALTER TABLE T DROP email, ADD c text' ], 'c {id:2,note:n}' ],
 	# Each partition sees only one of two migrations, of which the second undoes the first.
 	undone => [ "(id int PRIMARY KEY, c text) $tree; CREATE TABLE T_2 PARTITION OF T FOR VALUES IN (2)", {},
-		[ 'ALTER TABLE T DROP c; INSERT INTO T VALUES (1)', q(ALTER TABLE T ADD c text; INSERT INTO T VALUES (2, 'c')) ],
+		[ 'ALTER TABLE T DROP c; INSERT INTO T VALUES (1)',
+			q(ALTER TABLE T ADD c text; INSERT INTO T VALUES (2, 'c')) ],
 		'c {id:1} c {c:c,id:2}' ],
 	taken_back => [ "(id int PRIMARY KEY) $tree; CREATE TABLE T_2 PARTITION OF T FOR VALUES IN (2)", {},
 		[ 'ALTER TABLE T ADD c int; INSERT INTO T VALUES (1, 1)', 'ALTER TABLE T DROP c; INSERT INTO T VALUES (2)' ],
