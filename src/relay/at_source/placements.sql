@@ -3,8 +3,8 @@
 --
 -- The relay learns a table's name, columns and types from the stream and the catalog.  Neither tells whether the table
 -- had rows when it was published, or which parent it had when a row was written, or that parent's name.  So a
--- "placement" says that, at the place in the stream where it changes.  For example, CREATE TABLE orders (id int PRIMARY
--- KEY) sends:
+-- "placement" says that, at the place in the stream where it changes.  For example,
+-- CREATE TABLE orders (id int PRIMARY KEY) sends:
 --
 --	{"oid": 16390, "xid": "771", "publication": {"membership": 16395}, "link": {}, "marks": {"empty": true}}
 --
@@ -17,8 +17,8 @@ BEGIN
 		SELECT jsonb_strip_nulls(jsonb_build_object(
 			'membership', CASE WHEN NOT is_misplaced THEN (kafka_relay_NAME.find_membership(relid)).id::bigint END,
 			'inserts_only', nullif(is_logged AND kafka_relay_NAME.choose_publication(relid) = 'inserts', false),
-			'inserts_published', nullif(is_logged AND is_misplaced AND kafka_relay_NAME.publishes_inserts(relid),
-				false)))
+			'inserts_published',
+				nullif(is_logged AND is_misplaced AND kafka_relay_NAME.publishes_inserts(relid), false)))
 		FROM (SELECT relkind = 'r' AND relpersistence = 'p' FROM kafka_relay_NAME.read_class(relid)) c (is_logged),
 			kafka_relay_NAME.is_misplaced(relid) is_misplaced);
 END $$;
@@ -138,7 +138,8 @@ DECLARE
 			AND has_schema_privilege(relnamespace, 'USAGE'));
 BEGIN
 	IF (kafka_relay_NAME.find_membership(id)).id IS NOT NULL
-		AND kafka_relay_NAME.find_excluded_root(id) IS NOT NULL THEN
+		AND kafka_relay_NAME.find_excluded_root(id) IS NOT NULL
+	THEN
 		PERFORM kafka_relay_NAME.unpublish_attached(ARRAY[id]);
 	ELSIF kafka_relay_NAME.is_wanted(id) THEN
 		IF locked IS NOT NULL THEN

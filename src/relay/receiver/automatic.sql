@@ -82,8 +82,8 @@ BEGIN
 			CAST(CASE WHEN plan ? 'key' AND NOT t.description ? 'bound' THEN '0'
 				ELSE plan ->> 'size' END AS bigint) bytes
 		WHERE of_table ? 'name' AND bytes IS NOT NULL
-			AND (t.source_bytes IS NULL OR (t.has_ranges, t.is_withheld) IS DISTINCT
-				FROM (plan ? 'key', plan ? 'remedy')));
+			AND (t.source_bytes IS NULL
+				OR (t.has_ranges, t.is_withheld) IS DISTINCT FROM (plan ? 'key', plan ? 'remedy')));
 END $$;
 COMMENT ON FUNCTION kafka.relay_measure_tables(jsonb, text[]) IS 'internal: the sizes of tables at the source';
 

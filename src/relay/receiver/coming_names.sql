@@ -14,8 +14,8 @@
 CREATE FUNCTION kafka.relay_brings_names(relation jsonb) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	RETURN (EXISTS (SELECT FROM kafka.hidden_name) OR EXISTS (SELECT FROM kafka.pipeline
-		WHERE options ? 'column_rules'))
+	RETURN (EXISTS (SELECT FROM kafka.hidden_name)
+			OR EXISTS (SELECT FROM kafka.pipeline WHERE options ? 'column_rules'))
 		AND NOT kafka.relay_list_columns(relation) <@ ARRAY(
 			SELECT unnest(kafka.relay_list_columns(description)) FROM kafka.relay_table
 			WHERE source_oid = ANY (kafka.relay_list_related(relation)::oid[]));

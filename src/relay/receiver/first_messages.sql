@@ -61,8 +61,8 @@ BEGIN
 		PERFORM kafka.relay_follow(jsonb_build_object('late', true, 'descriptions',
 			jsonb_path_query_array(catalog, '$.types[*] ? (@."is" == "type" && !exists (@.row_of))') || jsonb_agg(
 				kafka.relay_put_computed_back(earlier, earlier, later) - '{digest, partitions}'::text[]
-				|| jsonb_build_object('reading', kafka.relay_recall_reading('{"columns": [], "last_column": 0}',
-					'{}')))))
+				|| jsonb_build_object('reading',
+					kafka.relay_recall_reading('{"columns": [], "last_column": 0}', '{}')))))
 		FROM kafka.relay_list_line(id, catalog) WHERE copy IS NULL HAVING count(*) > 0;
 	END LOOP;
 END $$;

@@ -105,14 +105,14 @@ BEGIN
 			END IF;
 			CONTINUE WHEN received IS NULL;
 			PERFORM kafka.relay_drop_gone(received);
-			PERFORM kafka.relay_follow_table(received - 'placed', message @> '{"late": true}'
-				AND NOT received ? 'placed');
+			PERFORM kafka.relay_follow_table(received - 'placed',
+				message @> '{"late": true}' AND NOT received ? 'placed');
 		END IF;
 	END LOOP;
 	IF NOT message ? 'descriptions' THEN
 		DELETE FROM kafka.relay_placement
-		WHERE source_oid = ANY (ARRAY(SELECT jsonb_array_elements_text(nullif(message -> 'dropped_tables',
-			'null'))::oid));
+		WHERE source_oid = ANY (ARRAY(
+			SELECT jsonb_array_elements_text(nullif(message -> 'dropped_tables', 'null'))::oid));
 		IF message ? 'unwanted' THEN
 			PERFORM kafka.relay_keep_keys("table") FROM kafka.relay_table
 			WHERE source_oid = ANY (ARRAY(SELECT jsonb_array_elements_text(message -> 'dropped_tables')::oid));

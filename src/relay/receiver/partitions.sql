@@ -155,5 +155,5 @@ BEGIN
 		PERFORM kafka.relay_leave_parents(copy, '{}');
 	END LOOP;
 END $$;
-COMMENT ON FUNCTION kafka.relay_detach_unlisted(regclass,
-	jsonb) IS 'internal: detaches the copies of former partitions';
+COMMENT ON FUNCTION kafka.relay_detach_unlisted(regclass, jsonb) IS
+'internal: detaches the copies of former partitions';

@@ -118,11 +118,11 @@ COMMENT ON FUNCTION kafka.relay_follow_placement(jsonb) IS 'internal: acts on th
 -- Notes that the source has dropped these tables.  Their copies stay until the next survey, or until another copy needs
 -- their name or bound.  So pipelines see DROP TABLE orders and ALTER TABLE orders_v2 RENAME TO orders in one
 -- transaction.  A default partition needs a dropped partition's bound at once.
-CREATE FUNCTION kafka.relay_note_gone(tables oid[]) RETURNS void LANGUAGE sql SET search_path = pg_catalog,
-	pg_temp AS $$
+CREATE FUNCTION kafka.relay_note_gone(tables oid[]) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	DELETE FROM kafka.relay_placement WHERE source_oid = ANY (tables);
 	UPDATE kafka.relay_table SET description = description - 'digest' || '{"gone": true}'
-		WHERE source_oid = ANY (tables);
+	WHERE source_oid = ANY (tables);
 	SELECT kafka.relay_follow_drops(array_agg("table"), '{}') FROM kafka.relay_table WHERE source_oid = ANY (tables)
 	HAVING bool_or(EXISTS (SELECT FROM pg_inherits JOIN pg_partitioned_table ON partrelid = inhparent
 		JOIN kafka.relay_table p ON p."table" = inhparent

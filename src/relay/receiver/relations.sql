@@ -308,8 +308,8 @@ CREATE FUNCTION kafka.relay_make_way(inferred jsonb, catalog jsonb) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	WITH holder AS (
 		UPDATE kafka.relay_table t
-		SET description = description - 'digest' || jsonb_build_object('schema', later -> 'schema', 'name',
-			later -> 'name')
+		SET description = description - 'digest'
+			|| jsonb_build_object('schema', later -> 'schema', 'name', later -> 'name')
 		FROM jsonb_array_elements(catalog -> 'tables') later
 		WHERE "table" = to_regclass(format('%I.%I', inferred ->> 'schema', inferred ->> 'name'))
 			AND source_oid = (later ->> 'oid')::oid AND later -> 'oid' <> inferred -> 'oid'

@@ -12,8 +12,8 @@ DECLARE
 	parent regclass;
 BEGIN
 	PERFORM kafka.relay_detach_unlisted(relid, received) WHERE received ? 'partitions';
-	PERFORM kafka.relay_leave_parents(relid, CASE WHEN earlier -> 'bound' <> received -> 'bound' THEN '{}'
-		ELSE parents END);
+	PERFORM kafka.relay_leave_parents(relid,
+		CASE WHEN earlier -> 'bound' <> received -> 'bound' THEN '{}' ELSE parents END);
 	FOR command IN
 		-- A key whose column is renamed stays, because it is found among the columns under its old name.
 		SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', relid, k.name)
@@ -215,8 +215,8 @@ RETURNS void LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	UPDATE kafka.relay_table t
 	SET description = received - '{attached_empty, missing_types, moved, moved_empty, succeeds, written}'::text[]
-			- '{altered_columns, guessed, is_placement, published_before, repeatable, snapshot, unattached, xid}'::text[]
-			|| notes,
+			- '{altered_columns, guessed, is_placement, published_before, repeatable, snapshot, unattached}'::text[]
+			- 'xid' || notes,
 		obstacle = reason, obstacle_hint = hint,
 		doubt = CASE WHEN received -> 'logged' = 'false' THEN NULL ELSE doubt END,
 		inserts_only = received ? 'inserts_only', source_bytes = NULL,

@@ -121,7 +121,7 @@ SQL
 catch_up($relay);
 query($source, $_)
   foreach 'ALTER TABLE t_days ATTACH PARTITION t_days_0 FOR VALUES IN (0)',
-  	q(ALTER TABLE t_days ADD note text DEFAULT 'x'),
+  q(ALTER TABLE t_days ADD note text DEFAULT 'x'),
   "$repeatable 1 WHERE false; ALTER TABLE t_days RENAME note TO said; COMMIT", 'ALTER TABLE t_base ADD n int';
 query($source, 'INSERT INTO t_days SELECT i, i, i FROM generate_series(0, 33) i');
 has_copies($relay, $source, 'the copies of unlike partitions follow their migrations', 't_days.*|t_base.*');
