@@ -15,15 +15,16 @@ BEGIN
 	PERFORM kafka.relay_leave_parents(relid,
 		CASE WHEN earlier -> 'bound' <> received -> 'bound' THEN '{}' ELSE parents END);
 	FOR command IN
-		-- A key whose column is renamed stays, because it is found among the columns under its old name.
+		-- A key whose column is renamed stays, because it is found among the columns under its old name.  So does one
+		-- that has the right names already, unless its columns are about to give these names to others.
 		SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', relid, k.name)
-		FROM kafka.relay_list_keys(relid) k
-		WHERE NOT k.inherited AND received -> k.part IS DISTINCT FROM jsonb_set(k.index, '{columns}', (
+		FROM kafka.relay_list_keys(relid) k, LATERAL (
 			SELECT jsonb_agg(CASE WHEN o IS NULL THEN c.name ELSE n -> 'name' END ORDER BY c.place)
 			FROM jsonb_array_elements(k.index -> 'columns') WITH ORDINALITY c (name, place)
 				LEFT JOIN jsonb_array_elements(earlier -> 'columns') o ON o -> 'name' = c.name
-				LEFT JOIN jsonb_array_elements(received -> 'columns') n ON n -> 'number' = o -> 'number'))
-			AND received -> k.part IS DISTINCT FROM k.index
+				LEFT JOIN jsonb_array_elements(received -> 'columns') n ON n -> 'number' = o -> 'number') r (renamed)
+		WHERE NOT k.inherited AND received -> k.part IS DISTINCT FROM jsonb_set(k.index, '{columns}', renamed)
+			AND (received -> k.part IS DISTINCT FROM k.index OR NOT (renamed @> 'null' OR received ? 'parents'))
 	LOOP
 		EXECUTE command;
 	END LOOP;
