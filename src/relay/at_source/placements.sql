@@ -88,10 +88,6 @@ BEGIN
 	PERFORM kafka_relay_NAME.follow_identity(relid, is_new) WHERE NOT late;
 	was_misplaced := kafka_relay_NAME.is_misplaced(relid);
 	PERFORM kafka_relay_NAME.publish(relid, kafka_relay_NAME.choose_publication(relid)) WHERE was_misplaced;
-	PERFORM kafka_relay_NAME.let_read(relid) WHERE kafka_relay_NAME.reader() IS NOT NULL
-		AND (former IS NULL OR EXISTS (SELECT FROM pg_class
-			WHERE oid = relid AND NOT has_schema_privilege(kafka_relay_NAME.reader()::oid, relnamespace, 'USAGE')))
-		AND (kafka_relay_NAME.find_membership(relid)).id IS NOT NULL;
 
 	marks := jsonb_build_object(
 		'empty', nullif(is_new AND kafka_relay_NAME.is_empty(relid), false),
@@ -101,6 +97,12 @@ BEGIN
 	IF former IS DISTINCT FROM (kafka_relay_NAME.find_membership(relid)).kind THEN
 		marks := marks || kafka_relay_NAME.mark_move(relid, former, late);
 	END IF;
+
+	-- GRANT writes the table's catalog row, by whose age the marks go.
+	PERFORM kafka_relay_NAME.let_read(relid) WHERE kafka_relay_NAME.reader() IS NOT NULL
+		AND (former IS NULL OR EXISTS (SELECT FROM pg_class
+			WHERE oid = relid AND NOT has_schema_privilege(kafka_relay_NAME.reader()::oid, relnamespace, 'USAGE')))
+		AND (kafka_relay_NAME.find_membership(relid)).id IS NOT NULL;
 	RETURN jsonb_strip_nulls(jsonb_build_object('oid', relid::bigint, 'xid', pg_current_xact_id(), 'marks', marks,
 		'late', nullif(late AND was_misplaced, false),
 		'awaits_identity', nullif(NOT late AND kafka_relay_NAME.choose_identity(relid) IS NOT NULL, false),

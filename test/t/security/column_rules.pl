@@ -126,7 +126,8 @@ subtest "the manual's rules hide whatever is new" => sub {
 	last_is('backup', { id => 1, email => $hash }, 'a backup table');
 	migrate(q(ALTER TABLE users ADD recovery text DEFAULT 'private'; UPDATE users SET recovery = email));
 	migrate(q(BEGIN; ALTER TABLE users ADD e2 text; UPDATE users SET e2 = email; ALTER TABLE users DROP email;
-		ALTER TABLE users RENAME e2 TO email; COMMIT; INSERT INTO users VALUES (2, 'private', 'private')));
+		ALTER TABLE users RENAME e2 TO email; COMMIT));
+	migrate(q(INSERT INTO users VALUES (2, 'private', 'private')));
 	last_is('users', { id => 2, email => $hash }, 'a new column; add, fill, drop and rename');
 	drop(qw(users backup));
 };
