@@ -189,7 +189,10 @@ sub check_later_tables
 	$settle->();
 	is(retention_of("$name.public.later_key"), $KEPT, "$name: so does a table that gets its key before its first row");
 
-	query($source, $_) foreach 'ALTER TABLE later_key REPLICA IDENTITY FULL, DROP CONSTRAINT later_key_pkey',
+	# With FULL the stream doesn't show a key, so a relay keeps the key until its next survey.
+	query($source, 'ALTER TABLE later_key REPLICA IDENTITY FULL, DROP CONSTRAINT later_key_pkey');
+	catch_up($node) if $node != $source;
+	query($source, $_) foreach
 	  'INSERT INTO later_key VALUES (5, 0)', 'DELETE FROM later_key WHERE id = 1', 'UPDATE later_key SET n = 1 WHERE id = 2',
 	  'INSERT INTO later_0 VALUES (1)';
 	is(scalar consume_until("$name.public.later_0", 1), 1, "$name: a table without its key doesn't stop the others");

@@ -256,7 +256,9 @@ subtest 'ATTACH of a table whose copy awaits its rows' => sub {
 	# No cast gives these values, so the relay empties the copy. It can't fetch them while its supervisor waits.
 	set_failpoint($node, 'relay-ranges-read:wait');
 	query($node, q(SELECT kafka.relay_doubt('{blank}', 'the source has rewritten it')));
-	query($source, 'ALTER TABLE orders ATTACH PARTITION blank FOR VALUES IN (0)');
+
+	# Without surveys the copy follows an ATTACH at the table's next change.
+	query($source, 'ALTER TABLE orders ATTACH PARTITION blank FOR VALUES IN (0); TRUNCATE blank');
 	wait_until { query($node, q(SELECT relispartition FROM pg_class WHERE relname = 'blank')) eq 't' } 'the ATTACH';
 	is(query($node, q(SELECT mask FROM kafka.pipeline_tables WHERE "table" = 'orders'::regclass)), '',
 		'a table that is empty at the source hides nothing');
@@ -267,6 +269,7 @@ subtest 'ATTACH of a table whose copy awaits its rows' => sub {
 		query($source, $sql);
 		query($node, $sql, database => 'direct');
 	}
+	query($source, 'UPDATE late SET id = id');
 	wait_until { query($node, q(SELECT relispartition FROM pg_class WHERE relname = 'late')) eq 't' } 'the ATTACH';
 	set_failpoint($node, '');
 	catch_up($node);
