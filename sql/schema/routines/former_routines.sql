@@ -27,6 +27,7 @@ BEGIN ATOMIC
 		('relay_list_candidates', 'jsonb, jsonb, integer', false),
 		('relay_list_first_warnings', 'kafka.pipeline, text', false),
 		('relay_list_joining_outboxes', 'kafka.pipeline', false),
+		('relay_list_uncertain', 'jsonb, integer[], jsonb, jsonb, text[], boolean', false),
 		('relay_list_uncertain', 'text[], integer[], jsonb, jsonb, text[], text[]', false),
 		('relay_note', 'bigint', false),
 		('relay_rank_mask', 'jsonb', false),

@@ -10,7 +10,7 @@
 
 -- Returns the numbers in those fields of a tree whose names match the pattern.
 CREATE FUNCTION kafka.relay_list_field_values(tree text, pattern text) RETURNS bigint[]
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN ARRAY(
 		SELECT DISTINCT m[1]::bigint FROM regexp_matches(tree, ' :(?:' || pattern || ') (-?\d+)', 'g') m ORDER BY 1);
@@ -19,7 +19,7 @@ COMMENT ON FUNCTION kafka.relay_list_field_values(text, text) IS 'internal: numb
 
 -- A function that isn't built in has no facts.  The functions in the last line also need the collation C.
 CREATE FUNCTION kafka.relay_is_portable_function(facts jsonb, is_in_c boolean) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	name text := facts ->> 'name';
 	symbol text := facts ->> 'symbol';

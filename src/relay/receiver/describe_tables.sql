@@ -11,7 +11,7 @@
 -- Returns the columns of the index with the mark is_primary or is_identity, if a copy can have that index.  The columns
 -- of a key WITHOUT OVERLAPS are unique too, so its copy has an ordinary key.
 CREATE FUNCTION kafka.relay_describe_index(facts jsonb, t jsonb, mark text) RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN (
 		SELECT jsonb_build_object('columns', jsonb_agg(a -> 'name' ORDER BY place),
@@ -26,7 +26,7 @@ COMMENT ON FUNCTION kafka.relay_describe_index(jsonb, jsonb, text) IS 'internal:
 -- Bounds mean the same on another server only for plain columns, and neither for a range of strings, which depends on
 -- the collation, nor for the hash of a type whose values are OIDs.  is_deterministic is null without a collation.
 CREATE FUNCTION kafka.relay_describe_partitioning(t jsonb) RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN (
 		SELECT jsonb_build_object('strategy', strategy, 'columns', jsonb_agg(name ORDER BY place),
@@ -42,7 +42,7 @@ COMMENT ON FUNCTION kafka.relay_describe_partitioning(jsonb) IS 'internal: the p
 -- Returns the defaults that are no constants, by the numbers of their columns.  A sequence's name is left out, so that
 -- its renaming changes no digest.
 CREATE FUNCTION kafka.relay_describe_expressions(t jsonb, columns jsonb) RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN (
 		SELECT jsonb_object_agg(c ->> 'number', regexp_replace(expression, $r$'([^']|'')*'::regclass$r$, $r$''$r$, 'g'))
@@ -63,7 +63,7 @@ COMMENT ON FUNCTION kafka.relay_describe_expressions(jsonb, jsonb) IS 'internal:
 --   publication  changes when the publication is altered; absent unless the publication sends a TRUNCATE of the table
 --   with_file    the numbers of the columns whose catalog rows are from the transaction that has made the table's file
 CREATE FUNCTION kafka.relay_stamp_table(t jsonb, membership jsonb) RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN (
 		SELECT jsonb_strip_nulls(jsonb_build_object(

@@ -14,7 +14,7 @@ COMMENT ON FUNCTION kafka.relay_add_digest(jsonb) IS 'internal: a description wi
 -- The relay creates enums, domains, ranges and composite types itself, and knows them by their OIDs.  It looks up the
 -- other types by their names.  A type that is gone has the reference {}.
 CREATE FUNCTION kafka.relay_refer_to_type(facts jsonb, id oid) RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	t jsonb := facts -> ('type' || id);
 BEGIN

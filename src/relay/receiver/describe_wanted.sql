@@ -6,7 +6,7 @@
 
 -- Do the relay's settings, and those of the administrator's last script, all have an allowed value for this option?
 CREATE FUNCTION kafka.relay_has_option(facts jsonb, name text, allowed jsonb) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN (allowed @> (facts #> ARRAY['source', 'settings', '0', name])
 		AND allowed @> (facts #> ARRAY['source', 'settings', '-1', name])) IS TRUE;
@@ -14,7 +14,7 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_has_option(jsonb, text, jsonb) IS 'internal: whether both sides allow an option';
 
 CREATE FUNCTION kafka.relay_is_excluded(facts jsonb, name text) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN EXISTS (SELECT FROM jsonb_array_elements(facts #> '{source, settings}') s
 		WHERE name COLLATE "C" ~* ('^(?:' || (s ->> 'exclude') || ')$'));
@@ -23,7 +23,7 @@ COMMENT ON FUNCTION kafka.relay_is_excluded(jsonb, text) IS 'internal: whether "
 
 -- Returns the table's row in the relay's publications, or NULL.  If it has several, one of the kind "all" counts.
 CREATE FUNCTION kafka.relay_find_membership(t jsonb) RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN jsonb_path_query_first(t, '$.memberships[*] ? (@.kind != null)');
 END $$;
@@ -32,7 +32,7 @@ COMMENT ON FUNCTION kafka.relay_find_membership(jsonb) IS 'internal: the row tha
 -- Returns a table, and then the partitioned tables above it.  After the first step of DETACH PARTITION CONCURRENTLY a
 -- partition has none.
 CREATE FUNCTION kafka.relay_climb_partitions(facts jsonb, t jsonb) RETURNS jsonb[]
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	line jsonb[] := ARRAY[t];
 BEGIN
@@ -46,7 +46,7 @@ COMMENT ON FUNCTION kafka.relay_climb_partitions(jsonb, jsonb) IS 'internal: a t
 
 -- Returns the OIDs of a table and of all its ancestors.  These come first, each after its own ancestors.
 CREATE FUNCTION kafka.relay_list_ancestry(facts jsonb, id oid) RETURNS oid[]
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	parents jsonb := facts #> ARRAY['table' || id, 'parents'];
 	line oid[] := '{}';
@@ -61,7 +61,7 @@ COMMENT ON FUNCTION kafka.relay_list_ancestry(jsonb, oid) IS 'internal: a table 
 -- Was the table detached from a table that is still excluded?  Then it has a note (../at_source/excluded.sql).  In a
 -- restored dump that note may have the OID of another table, and so the name must fit too.
 CREATE FUNCTION kafka.relay_has_left_excluded(facts jsonb, t jsonb) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	note jsonb := jsonb_path_query_first(t, '$.notes[*] ? (@.is_ours == true && @.name starts with "excluded_")');
 	names jsonb := note ->> 'comment';
@@ -75,7 +75,7 @@ COMMENT ON FUNCTION kafka.relay_has_left_excluded(jsonb, jsonb) IS
 -- Is the table a partition of an excluded root?  A root that has got such a name by a RENAME is still published, and
 -- doesn't count.
 CREATE FUNCTION kafka.relay_has_excluded_root(facts jsonb, t jsonb) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	line jsonb[] := kafka.relay_climb_partitions(facts, t);
 	root jsonb := line[cardinality(line)];
@@ -89,7 +89,7 @@ COMMENT ON FUNCTION kafka.relay_has_excluded_root(jsonb, jsonb) IS 'internal: wh
 -- A table stays wanted while it is published, as after a rename.  A partition counts by its root.  With the option
 -- "children" a table is wanted with its parent, except for the chunks of TimescaleDB, which no trigger could publish.
 CREATE FUNCTION kafka.relay_is_wanted(facts jsonb, id oid) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	t jsonb := facts -> ('table' || id);
 BEGIN
@@ -116,7 +116,7 @@ COMMENT ON FUNCTION kafka.relay_is_wanted(jsonb, oid) IS 'internal: whether the 
 
 -- Returns the OIDs of the wanted tables, parents first.
 CREATE FUNCTION kafka.relay_list_wanted(facts jsonb) RETURNS oid[]
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
 	RETURN ARRAY(
 		SELECT id FROM jsonb_object_keys(facts) key, CAST(substring(key FROM '^table(\d+)') AS oid) id
@@ -126,7 +126,7 @@ COMMENT ON FUNCTION kafka.relay_list_wanted(jsonb) IS 'internal: the wanted ones
 
 -- Does the stream have a column with this attgenerated?  From version 18 on, a publication can have stored columns.
 CREATE FUNCTION kafka.relay_is_streamed(facts jsonb, generated text) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN generated = '' OR (generated = 's' AND facts #> '{source, publishes_generated}' = 'true');
 END $$;
@@ -134,7 +134,7 @@ COMMENT ON FUNCTION kafka.relay_is_streamed(jsonb, text) IS 'internal: whether t
 
 -- From version 18 on, PostgreSQL refuses the UPDATEs of a table with FULL and a generated column that isn't published.
 CREATE FUNCTION kafka.relay_forbids_full(facts jsonb, t jsonb) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	IF (facts #> '{source, version}')::integer < 180000 THEN
 		RETURN false;
@@ -147,7 +147,7 @@ COMMENT ON FUNCTION kafka.relay_forbids_full(jsonb, jsonb) IS 'internal: whether
 -- Returns the replica identity that the application has given the table.  While a relay has lent it FULL, the name of
 -- a note ends with that identity, as in loan_16384_d.
 CREATE FUNCTION kafka.relay_find_own_identity(t jsonb) RETURNS text
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN coalesce(CASE WHEN t ->> 'identity' = 'f' THEN right(jsonb_path_query_first(t,
 		'$.notes[*] ? (@.name like_regex "^loan_[0-9]+_[din]$" && (@.is_ours == true || @.may_alter == true))')
@@ -158,7 +158,7 @@ COMMENT ON FUNCTION kafka.relay_find_own_identity(jsonb) IS 'internal: the repli
 -- Returns the kind of publication in which the table belongs.  A table without a replica identity must stay writable,
 -- so only its inserts are published.  NULL: PostgreSQL can't publish the table.
 CREATE FUNCTION kafka.relay_choose_publication(facts jsonb, t jsonb) RETURNS text
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	IF t ->> 'kind' = 'f' OR t ->> 'persistence' <> 'p' THEN
 		RETURN NULL;
@@ -173,7 +173,7 @@ COMMENT ON FUNCTION kafka.relay_choose_publication(jsonb, jsonb) IS 'internal: t
 
 -- Is the table in no publication or in the wrong one, or has this relay lent it an identity?
 CREATE FUNCTION kafka.relay_is_misplaced(facts jsonb, t jsonb) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	membership jsonb := kafka.relay_find_membership(t);
 BEGIN
@@ -185,7 +185,7 @@ COMMENT ON FUNCTION kafka.relay_is_misplaced(jsonb, jsonb) IS 'internal: whether
 
 -- Has the table this note of the option set_replica_identity (../at_source/identities.sql)?
 CREATE FUNCTION kafka.relay_has_identity_note(facts jsonb, t jsonb, letter text) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN t -> 'notes' @> jsonb_build_array(jsonb_build_object('is_ours', true,
 		'name', concat_ws('_', 'given', t ->> 'oid', facts #>> '{source, heartbeat}', letter)));

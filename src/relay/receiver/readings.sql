@@ -27,7 +27,7 @@ COMMENT ON FUNCTION kafka.relay_note_streamed(oid[]) IS 'internal: protects what
 
 -- Returns the OIDs of the tables and types that a message of an event trigger alters or drops.
 CREATE FUNCTION kafka.relay_list_reported(message jsonb) RETURNS oid[]
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN ARRAY(
 		SELECT id::bigint::oid
@@ -40,7 +40,7 @@ COMMENT ON FUNCTION kafka.relay_list_reported(jsonb) IS 'internal: the objects o
 
 -- The stream has only the lower 32 bits of a transaction's id.  It stands for the id that is nearest to the snapshot.
 CREATE FUNCTION kafka.relay_sees_streamed(snapshot pg_snapshot, xid bigint) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	lowest bigint := greatest(pg_snapshot_xmax(snapshot)::text::bigint - 2147483648, 0);
 BEGIN

@@ -11,7 +11,7 @@
 
 -- The stamps count too, because only fresh ones can prove that a later VACUUM FULL has kept the values.
 CREATE FUNCTION kafka.relay_sign(description jsonb) RETURNS text
-LANGUAGE plpgsql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	RETURN (description ->> 'digest')
 		|| concat(' ', jsonb_hash_extended((description -> 'stamps') - '{old_file, with_file}'::text[], 0));
