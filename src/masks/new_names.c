@@ -218,7 +218,7 @@ list_generated(Oid relid)
 
 /*
  * A backup table has a generated column as an ordinary one, even if no record has that column.  So each counts with its
- * own mask, or as omitted if an input is hidden.
+ * own mask, or as omitted if an input is hidden.  The new name that a relay's copy is about to get has the old one's mask.
  */
 List *
 tk_add_unsent_generated(List *news, const TkDefinition *d, const List *sent, Oid relid)
@@ -248,13 +248,14 @@ tk_add_unsent_generated(List *news, const TkDefinition *d, const List *sent, Oid
 	forboth(each, generated, lc, tk_decide_masks(&sources, columns))
 	{
 		TkColumnMask *column = (TkColumnMask *) lfirst(lc);
+		const TkUnpublishedColumn *unsent = lfirst(each);
 
 		if (column->mask != NULL && column->origin != TK_BY_NAME)
 			continue;
 		column->origin = TK_BY_GENERATED;
 		column->is_guess = false;
-		column->mask = has_hidden_input(d, news, sent, ((const TkUnpublishedColumn *) lfirst(each))->inputs) ?
-			&omit : NULL;
+		column->mask = unsent->is_renamed ? tk_column_by_name(sent, linitial(unsent->inputs))->mask :
+			has_hidden_input(d, news, sent, unsent->inputs) ? &omit : NULL;
 	}
 	return tk_add_hidden_columns(news, &table, columns);
 }

@@ -241,7 +241,13 @@ list_described_generated(Oid relid, const char *key)
 List *
 tk_list_uncopied_generated(Oid relid)
 {
-	return list_concat(list_described_generated(relid, "generated_inputs"), list_described_generated(relid, "coming"));
+	List	   *columns = list_described_generated(relid, "renamed");
+	ListCell   *lc;
+
+	foreach(lc, columns)
+		((TkUnpublishedColumn *) lfirst(lc))->is_renamed = true;
+	columns = list_concat(columns, list_described_generated(relid, "coming"));
+	return list_concat(columns, list_described_generated(relid, "generated_inputs"));
 }
 
 List *

@@ -83,6 +83,7 @@ typedef struct TkUnpublishedColumn
 {
 	const char *name;
 	List	   *inputs;			/* the names of the columns from which it is computed */
+	bool		is_renamed;		/* it is its only input, under a new name */
 } TkUnpublishedColumn;
 
 /* Returns the same columns as TkUnpublishedColumns, and those that the copy is about to get. */

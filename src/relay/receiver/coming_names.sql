@@ -22,8 +22,9 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_brings_names(jsonb) IS 'internal: whether a Relation message may need a hidden name';
 
--- Gives the copies that lack some of these columns (../queries/recent_columns.sql) the field "coming".  Pipelines treat
--- such a column like a generated one: its name is hidden if a rule says so, or if one of its "inputs" is hidden.
+-- Gives the copies that lack some of these columns (../queries/recent_columns.sql) the fields "renamed" and "coming".
+-- Pipelines treat such a column like a generated one: its name is hidden if a rule says so, or if an input is hidden.
+-- The only input of a renamed column is that column under the name that it has in the copy.
 CREATE FUNCTION kafka.relay_foresee_names(columns jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -31,15 +32,18 @@ DECLARE
 BEGIN
 	FOR copy IN
 		WITH lacking AS (
-			SELECT t."table", jsonb_object_agg(c.name, ARRAY(
-				SELECT own ->> 'name' FROM jsonb_array_elements(t.description -> 'columns') own
-				WHERE c.inputs @> (own -> 'number'))) AS coming
-			FROM jsonb_to_recordset(columns) c (oid oid, name text, inputs jsonb)
-				JOIN kafka.relay_table t ON t.source_oid = c.oid
+			SELECT t."table", jsonb_build_object(
+				'renamed', jsonb_object_agg(c.name, ARRAY[own ->> 'name']) FILTER (WHERE own IS NOT NULL),
+				'coming', jsonb_object_agg(c.name, ARRAY(
+					SELECT input ->> 'name' FROM jsonb_array_elements(t.description -> 'columns') input
+					WHERE c.inputs @> (input -> 'number'))) FILTER (WHERE own IS NULL)) AS fields
+			FROM jsonb_to_recordset(columns) c (oid oid, number jsonb, name text, inputs jsonb)
+				JOIN kafka.relay_table t ON t.source_oid = c.oid,
+				kafka.relay_find_column(t.description, 'number', c.number) own
 			WHERE c.name <> ALL (kafka.relay_list_columns(t.description))
 			GROUP BY 1)
-		UPDATE kafka.relay_table t SET description = description || jsonb_build_object('coming', coming) FROM lacking
-		WHERE t."table" = lacking."table" AND description -> 'coming' IS DISTINCT FROM coming
+		UPDATE kafka.relay_table t SET description = description || jsonb_strip_nulls(fields) FROM lacking
+		WHERE t."table" = lacking."table" AND NOT description @> jsonb_strip_nulls(fields)
 		RETURNING t."table"
 	LOOP
 		PERFORM kafka.relay_review(copy);

@@ -223,7 +223,7 @@ CREATE TYPE colour AS ENUM ('red');
 CREATE TABLE cars (id int PRIMARY KEY, colour colour);
 SQL
 catch_up($relay);
-query($relay, q(SELECT kafka.set_table('ru', 'members', '{"mask": {"phone": "omit"}}')));
+query($relay, q(SELECT kafka.set_table('ru', 'members', '{"mask": {"phone": {"replace": "*"}}}')));
 my $log = -s $relay->logfile;
 query($source, $_) foreach 'BEGIN; DROP TABLE days_1; INSERT INTO days VALUES (1); COMMIT',
   'BEGIN; ALTER TABLE visits RENAME TO stays; INSERT INTO stays VALUES (1); COMMIT',
@@ -234,7 +234,7 @@ query($source, $_) foreach 'BEGIN; DROP TABLE days_1; INSERT INTO days VALUES (1
 catch_up($relay);
 is(query($relay, 'TABLE days'), 1, "a default partition takes the row of a dropped one");
 is(list_rows('stays'), 'c {id:1}', 'the rows of a renamed partitioned table have the new topic at once');
-is(list_rows('saved'), 'c {id:1}', 'a backup lacks a hidden column that has just been renamed');
+is(list_rows('saved'), 'c {id:1,mobile:*}', 'a backup has the mask of a column that has just been renamed');
 is(list_rows('cars'), 'c {colour:blue,id:1}', 'a new label is sent');
 is(list_rows('brief'), 'c {id:1}', 'a table that is created, written and dropped in one transaction is sent');
 ok(!logged($relay, qr/ERROR/, $log), '... and nothing of this causes a failure');
