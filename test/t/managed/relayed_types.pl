@@ -88,7 +88,10 @@ COMMIT;
 SQL
 is_deeply(list_rows('plain'), ['c {"id":1}'], 'a table goes on without the types of an untrusted extension');
 is_deeply(list_rows('tree'), [ 'c {"id":1}', 'c {"id":2}' ], '... and so do old and new partitions without a regclass');
-is(list_warnings(), 'plain=not_sent tree=not_sent', '... with warnings');
+
+# Without stored rows nothing tells whether the rewrite has come before the row.
+is(join(' ', sort split / /, list_warnings()), 'plain=not_sent ' . 'plain=rewritten ' x !stores_rows() . 'tree=not_sent',
+	'... with warnings');
 query($relay, q(CALL kafka.repair('ty', 'plain')));
 is_deeply(list_rows('plain'), ['c {"id":1}'], '... and a repair finds nothing to do');
 create_type($_) foreach split /\n/, query($relay, 'SELECT hint FROM kafka.warnings');
