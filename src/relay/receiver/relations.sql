@@ -70,6 +70,19 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_replace_columns(jsonb, jsonb) IS 'internal: a description with other columns';
 
+-- Gives the new columns of an inferred description the catalog's defaults that are no constants.  For example, a sink
+-- can add the column of ADD seen_at timestamptz NOT NULL DEFAULT now() only if the first record's schema has a default.
+CREATE FUNCTION kafka.relay_take_expressions(inferred jsonb, earlier jsonb, later jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT CASE WHEN count(*) = 0 THEN inferred ELSE inferred || jsonb_build_object('expressions',
+		coalesce(earlier -> 'expressions', '{}') || jsonb_object_agg(key, value)) END
+	FROM jsonb_each(later -> 'expressions'), to_jsonb(key::integer) number
+	WHERE kafka.relay_find_column(earlier, 'number', number) IS NULL
+		AND kafka.relay_find_column(inferred, 'number', number) -> 'type'
+			= kafka.relay_find_column(later, 'number', number) -> 'type'
+$$;
+COMMENT ON FUNCTION kafka.relay_take_expressions(jsonb, jsonb, jsonb) IS 'internal: the defaults of new columns';
+
 -- A multirange or a row type is known by its name, which may be newer in the catalog than in the stream.  Its range or
 -- its table has an OID.
 CREATE FUNCTION kafka.relay_recall_names(types jsonb, catalog jsonb) RETURNS jsonb
@@ -145,6 +158,7 @@ BEGIN
 			WHERE c ->> 'name' = ANY (CASE WHEN hidden <@ (names || computed) THEN names ELSE key END))));
 	inferred := kafka.relay_replace_columns(earlier - 'doubted',
 		kafka.relay_infer_columns(relation, catalog, earlier, later, hidden));
+	inferred := kafka.relay_take_expressions(inferred, earlier, later);
 
 	-- ALTER SCHEMA doesn't wait for writers, whose messages then have the old name.
 	inferred := inferred || jsonb_build_object('name', relation -> 'name', 'schema',
@@ -208,7 +222,8 @@ BEGIN
 				ELSE c END FROM jsonb_array_elements(inferred -> 'columns') c)));
 	END IF;
 	RETURN CASE WHEN inferred = earlier THEN earlier
-		ELSE inferred || jsonb_strip_nulls(jsonb_build_object('named_types', leaf -> 'named_types')) END;
+		ELSE kafka.relay_take_expressions(inferred, earlier, later)
+			|| jsonb_strip_nulls(jsonb_build_object('named_types', leaf -> 'named_types')) END;
 END $$;
 COMMENT ON FUNCTION kafka.relay_infer_ancestor(jsonb, jsonb, jsonb, jsonb, jsonb) IS
 'internal: the description of an ancestor of the table of a Relation message';

@@ -17,7 +17,7 @@ use TransactionalKafka;
 our @EXPORT = qw(new_source new_hosted_source new_relay address_of create_relay catch_up relay_becomes has_copies
   list_leftovers list_changes fold_topic try_sql open_session run_hint stop_applying migrate_unreported prepare_source
   run_script_hint stores_rows store_argument repeat_unstored count_scanned lose_relay await_files await_notes
-  create_storing_relay withhold_values read_no_values);
+  create_storing_relay withhold_values read_no_values rewrite_unexplained);
 
 my $json = JSON::XS->new->canonical->allow_nonref;
 
@@ -249,6 +249,15 @@ sub migrate_unreported
 	my $off   = query($source, $alter);
 
 	query($source, "BEGIN; $off; $sql; " . $off =~ s/DISABLE/ENABLE ALWAYS/gr . '; COMMIT');
+	return;
+}
+
+# Rewrites a table by ALTER COLUMN so that the catalog doesn't show which command has made the table's new file.
+sub rewrite_unexplained
+{
+	my ($source, $table, $change) = @_;
+
+	query($source, "BEGIN; ALTER TABLE $table ALTER $change; SAVEPOINT s; REINDEX TABLE $table; END");
 	return;
 }
 

@@ -94,10 +94,9 @@ is(join(' ', map { value($_)->{after}{doc} } consume('ex_unsent.unsent.doc')), '
 #
 # A new file, of which the catalog proves less or more
 #
-migrate_unreported($source, "ALTER TABLE $_ ALTER doc TYPE text USING upper(doc)")
-  foreach qw(unsent.rewritten whole.expired_rewritten);
-migrate_unreported($source, $_) foreach 'ALTER TABLE unsent.rekeyed ALTER id TYPE int USING id + 100',
-  'ALTER TABLE whole.gone_retyped ALTER v TYPE bigint USING v + (id > 1)::int';
+rewrite_unexplained($source, $_, 'doc TYPE text USING upper(doc)') foreach qw(unsent.rewritten whole.expired_rewritten);
+rewrite_unexplained($source, 'unsent.rekeyed', 'id TYPE int USING id + 100');
+rewrite_unexplained($source, 'whole.gone_retyped', 'v TYPE bigint USING v + (id > 1)::int');
 my $holder = open_session($relay);
 $holder->($_) foreach 'BEGIN', 'LOCK kafka.relay_table';
 $source->safe_psql('postgres', $_)

@@ -98,9 +98,7 @@ is(warnings_after(map { "ALTER TABLE $_ ALTER v TYPE int USING v + 1" } qw(items
 	'a rewrite gives a warning if the table has rows');
 is(warnings_after('ALTER TABLE outbox ALTER payload TYPE int USING payload + 0'), '', '... and is no outbox');
 
-# After the REINDEX the catalog doesn't show which command has made the file.
-query($source, "BEGIN; ALTER TABLE $_ ALTER id TYPE int USING id + 0; SAVEPOINT s; REINDEX TABLE $_; COMMIT")
-  foreach qw(made items);
+rewrite_unexplained($source, $_, 'id TYPE int USING id + 0') foreach qw(made items);
 await_file($_) foreach qw(made items);
 like(warnings_after(), qr/^items \w+$/, 'a new file alone gives a warning only if the topic differs');
 

@@ -184,10 +184,7 @@ $_->{run}->finish or die $_->{errors} foreach $commit, $call;
 is(verification($relay, 'vy', 'mixed'), 'equal: 21 matching', '... and keeps its key');
 
 damage('moving');
-
-# After the REINDEX the catalog doesn't show which command has made the file.
-query($source, "BEGIN; ALTER TABLE $_ ALTER v TYPE int USING v + 0; SAVEPOINT s; REINDEX TABLE $_; COMMIT")
-  foreach qw(docs moving);
+rewrite_unexplained($source, $_, 'v TYPE int USING v + 0') foreach qw(docs moving);
 verify($relay, 'vy', 'parts');    # Its survey finds the new files.
 catch_up($relay);
 is(join('|', map { warning_kinds($relay, $_) } qw(docs moving)), '|skipped',

@@ -102,7 +102,7 @@ wait_until { !query($source, q(SELECT count(*) FROM kafka_relay_wv.message, pg_r
 	WHERE body -> 'note' ? 'wanted' AND ((body ->> 'until')::pg_lsn <= confirmed_flush_lsn) IS NOT TRUE)) }
 'the slot to pass the note on wanted keys';
 query($third, $_) foreach q(SELECT kafka.dismiss_warnings('wv')), q(CALL kafka.pause('wv'));
-migrate_unreported($source, "ALTER TABLE $_ ALTER n TYPE int USING n + 1") foreach qw(docs repacked);
+rewrite_unexplained($source, $_, 'n TYPE int USING n + 1') foreach qw(docs repacked);
 wait_until { query($source, q(SELECT count(*) FROM kafka_relay_wv.message
 	WHERE body -> 'note' ? 'compared' AND NOT body ? 'until')) == 2 } 'the notes on the pending comparisons';
 lose_relay($third, $source);
