@@ -46,6 +46,22 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_heartbeat(jsonb) IS 'internal: stores a heartbeat';
 
+-- Fails if a user has meanwhile created one of these types, which were missing.  For example, the relay has left out a
+-- domain over geometry, and then the user creates the extension postgis.  The copy would get text for that domain,
+-- although no type seems to be missing.  The apply worker repeats its transaction.  A multirange or a row type without
+-- an extension is the relay's own work.
+CREATE FUNCTION kafka.relay_require_missing(types jsonb) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	IF EXISTS (SELECT FROM jsonb_array_elements(types) m JOIN pg_type t ON t.oid = kafka.relay_find_type(m)
+		WHERE m ? 'extension' OR t.typtype NOT IN ('c', 'm'))
+	THEN
+		RAISE 'a missing type was created while the relay was following a migration'
+			USING ERRCODE = 'serialization_failure';
+	END IF;
+END $$;
+COMMENT ON FUNCTION kafka.relay_require_missing(jsonb) IS 'internal: proves that no missing type has come meanwhile';
+
 -- The settings are those with which the source has printed constants.
 CREATE FUNCTION kafka.relay_follow(message jsonb) RETURNS void LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC
@@ -56,6 +72,7 @@ DECLARE
 	version text := coalesce(message ->> 'version', '1.4');
 	received jsonb;
 	is_outdated boolean;
+	missing jsonb;
 BEGIN
 	IF (SELECT CASE WHEN version !~ '^\d{1,4}(\.\d{1,4})+$' THEN true
 			ELSE string_to_array(version, '.')::integer[] > string_to_array(extversion, '.')::integer[] END
@@ -88,6 +105,8 @@ BEGIN
 	END IF;
 	PERFORM kafka.relay_follow_extensions(message -> 'descriptions');
 	PERFORM kafka.relay_create_element_types(message -> 'descriptions');
+	missing := kafka.relay_list_missing_types(
+		jsonb_build_object('named_types', jsonb_path_query_array(message, '$.descriptions.named_types[*]')));
 	is_outdated := kafka.relay_is_outdated(message);
 	FOR received IN SELECT jsonb_array_elements(message -> 'descriptions') LOOP
 		IF received ->> 'is' = 'type' THEN
@@ -109,6 +128,7 @@ BEGIN
 				message @> '{"late": true}' AND NOT received ? 'placed');
 		END IF;
 	END LOOP;
+	PERFORM kafka.relay_require_missing(missing);
 	IF NOT message ? 'descriptions' THEN
 		DELETE FROM kafka.relay_placement
 		WHERE source_oid = ANY (ARRAY(

@@ -263,8 +263,6 @@ BEGIN
 		|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing, 'twin', known.description -> 'twin',
 			'owed_masks', CASE WHEN received ? 'reading' THEN known.description -> 'owed_masks' END));
 	plan := kafka.relay_plan_copy(known."table", known.description, received, missing);
-
-	-- A type may be created at any moment.  If the steps above have found it, this one finds it too.
 	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
 
 	-- After an upgrade there is no earlier description, so a renamed column is dropped and added (upgrade.sql).

@@ -303,6 +303,25 @@ is_deeply(list_rows('maps'), [
 is(query($relay, q(SELECT count(*) FROM maps WHERE list = '{{a:b}:{c:d}}')), stores_rows() ? 1 : 0,
 	'such arrays can be compared, as a key or REPLICA IDENTITY FULL needs');
 
+# The apply worker has left out the domain, and waits to note the enum, when the missing type comes.
+my $user = open_session($relay);
+$user->('BEGIN; LOCK kafka.relay_type IN SHARE MODE');
+query($source, <<'SQL');
+SET client_min_messages = warning;
+CREATE FUNCTION area_in(cstring) RETURNS area LANGUAGE internal IMMUTABLE STRICT AS 'textin';
+CREATE FUNCTION area_out(area) RETURNS cstring LANGUAGE internal IMMUTABLE STRICT AS 'textout';
+CREATE TYPE area (INPUT = area_in, OUTPUT = area_out, LIKE = text);
+CREATE DOMAIN plot AS area;
+CREATE TYPE usage AS ENUM ('farm');
+CREATE TABLE parcels (id int PRIMARY KEY, plots plot[], usage usage);
+INSERT INTO parcels VALUES (1, '{a,b}', 'farm');
+SQL
+wait_until { query($relay, q(SELECT 1 FROM pg_locks WHERE relation = 'kafka.relay_type'::regclass AND NOT granted)) }
+'the waiting apply worker';
+$user->('CREATE DOMAIN kafka_relay_ty.area AS text; COMMIT');
+is_deeply([ map { substr $_, 2 } @{ list_rows('parcels') } ], ['{"id":1,"plots":["a","b"],"usage":"farm"}'],
+	'a type that comes amid a migration also serves the types that are made of it');
+
 query($relay, "CALL kafka.$_('ty')") foreach qw(drop_pipeline drop_relay);
 is(query($relay, q(SELECT count(*) FROM pg_extension WHERE extname = 'ltree')), 0, 'drop_relay drops its extensions');
 
