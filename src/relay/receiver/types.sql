@@ -90,17 +90,19 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_follow_labels(regtype, jsonb, jsonb) IS 'internal: alters the labels of an enum';
 
--- The stream has a value's text, and doesn't show when its type has changed.  So if a survey finds that
--- an attribute was dropped or that a label has got the name of another, the copies may have read later values wrongly.
+-- The stream has a value's text, and doesn't show when its type has changed.  So if a survey finds that an attribute
+-- was dropped, the relay may have put later values into the wrong fields.  If a label has got the name of another, the
+-- records are right, because they have the stream's text.  But a stored row may have the other label now.
 CREATE FUNCTION kafka.relay_doubt_values(type regtype, earlier jsonb, received jsonb) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-	SELECT kafka.relay_doubt(ARRAY(SELECT attrelid::regclass FROM pg_attribute
-		WHERE atttypid IN (SELECT kafka.relay_list_containers(type))), 'a migration has changed the type of its values')
-	WHERE NOT jsonb_path_query_array(received, '$.columns.number')
-			@> jsonb_path_query_array(earlier, '$.columns.number')
-		OR EXISTS (SELECT FROM jsonb_array_elements(earlier -> 'labels') o
-			JOIN jsonb_array_elements(received -> 'labels') n ON n -> 'label' = o -> 'label'
-			WHERE n -> 'oid' <> o -> 'oid')
+	SELECT kafka.relay_doubt(ARRAY(
+			SELECT "table" FROM pg_attribute JOIN kafka.relay_table ON "table" = attrelid
+			WHERE atttypid IN (SELECT kafka.relay_list_containers(type)) AND (keeps_rows OR lost_attribute)),
+		'a migration has changed the type of its values')
+	FROM CAST(NOT jsonb_path_query_array(received, '$.columns.number')
+		@> jsonb_path_query_array(earlier, '$.columns.number') AS boolean) lost_attribute
+	WHERE lost_attribute OR EXISTS (SELECT FROM jsonb_array_elements(earlier -> 'labels') o
+		JOIN jsonb_array_elements(received -> 'labels') n ON n -> 'label' = o -> 'label' WHERE n -> 'oid' <> o -> 'oid')
 $$;
 COMMENT ON FUNCTION kafka.relay_doubt_values(regtype, jsonb, jsonb) IS 'internal: has the users of a type compared';
 
