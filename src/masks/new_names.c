@@ -233,10 +233,11 @@ tk_add_unsent_generated(List *news, const TkDefinition *d, const List *sent, Oid
 
 	foreach(lc, generated)
 	{
+		const TkUnpublishedColumn *unsent = lfirst(lc);
 		TkColumnMask *column = tk_make_column_mask(0, NULL);
 
-		column->name = pstrdup(((const TkUnpublishedColumn *) lfirst(lc))->name);
-		if (tk_column_by_name(sent, column->name)->number == 0)
+		column->name = pstrdup(unsent->name);
+		if (unsent->is_coming || tk_column_by_name(sent, column->name)->number == 0)
 			columns = lappend(columns, column);
 		else
 			generated = foreach_delete_current(generated, lc);
@@ -249,8 +250,10 @@ tk_add_unsent_generated(List *news, const TkDefinition *d, const List *sent, Oid
 	{
 		TkColumnMask *column = (TkColumnMask *) lfirst(lc);
 		const TkUnpublishedColumn *unsent = lfirst(each);
+		bool		is_namesake = tk_column_by_name(sent, column->name)->number != 0;
 
-		if (column->mask != NULL && column->origin != TK_BY_NAME)
+		/* The mask of a sent column doesn't hold for another column that is about to take its name. */
+		if (column->mask != NULL && column->origin != TK_BY_NAME && !is_namesake)
 			continue;
 		column->origin = TK_BY_GENERATED;
 		column->is_guess = false;

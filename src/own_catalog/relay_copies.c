@@ -247,6 +247,8 @@ tk_list_uncopied_generated(Oid relid)
 	foreach(lc, columns)
 		((TkUnpublishedColumn *) lfirst(lc))->is_renamed = true;
 	columns = list_concat(columns, list_described_generated(relid, "coming"));
+	foreach(lc, columns)
+		((TkUnpublishedColumn *) lfirst(lc))->is_coming = true;
 	return list_concat(columns, list_described_generated(relid, "generated_inputs"));
 }
 

@@ -83,6 +83,7 @@ typedef struct TkUnpublishedColumn
 {
 	const char *name;
 	List	   *inputs;			/* the names of the columns from which it is computed */
+	bool		is_coming;		/* the source has it already, and another column of the copy may have its name */
 	bool		is_renamed;		/* it is its only input, under a new name */
 } TkUnpublishedColumn;
 

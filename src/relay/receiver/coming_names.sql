@@ -24,7 +24,8 @@ COMMENT ON FUNCTION kafka.relay_brings_names(jsonb) IS 'internal: whether a Rela
 
 -- Gives the copies that lack some of these columns (../queries/recent_columns.sql) the fields "renamed" and "coming".
 -- Pipelines treat such a column like a generated one: its name is hidden if a rule says so, or if an input is hidden.
--- The only input of a renamed column is that column under the name that it has in the copy.
+-- The only input of a renamed column is that column under the name that it has in the copy.  Numbers decide, because
+-- after DROP note, RENAME email TO note the copy has the name "note" already, but for another column.
 CREATE FUNCTION kafka.relay_foresee_names(columns jsonb) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -40,7 +41,7 @@ BEGIN
 			FROM jsonb_to_recordset(columns) c (oid oid, number jsonb, name text, inputs jsonb)
 				JOIN kafka.relay_table t ON t.source_oid = c.oid,
 				kafka.relay_find_column(t.description, 'number', c.number) own
-			WHERE c.name <> ALL (kafka.relay_list_columns(t.description))
+			WHERE c.name IS DISTINCT FROM own ->> 'name'
 			GROUP BY 1)
 		UPDATE kafka.relay_table t SET description = description || jsonb_strip_nulls(fields) FROM lacking
 		WHERE t."table" = lacking."table" AND NOT description @> jsonb_strip_nulls(fields)

@@ -219,22 +219,28 @@ CREATE TABLE visits (id int PRIMARY KEY) PARTITION BY LIST (id);
 CREATE TABLE visits_1 PARTITION OF visits DEFAULT;
 CREATE TABLE members (id int PRIMARY KEY, phone text);
 INSERT INTO members VALUES (1, 'secret');
+CREATE TABLE guests (id int PRIMARY KEY, pin text, remark text, seat text);
+INSERT INTO guests VALUES (1, 'secret', 'late', '7a');
 CREATE TYPE colour AS ENUM ('red');
 CREATE TABLE cars (id int PRIMARY KEY, colour colour);
 SQL
 catch_up($relay);
 query($relay, q(SELECT kafka.set_table('ru', 'members', '{"mask": {"phone": {"replace": "*"}}}')));
+query($relay, q(SELECT kafka.set_table('ru', 'guests', '{"mask": {"pin": {"replace": "*"}}}')));
 my $log = -s $relay->logfile;
 query($source, $_) foreach 'BEGIN; DROP TABLE days_1; INSERT INTO days VALUES (1); COMMIT',
   'BEGIN; ALTER TABLE visits RENAME TO stays; INSERT INTO stays VALUES (1); COMMIT',
   'BEGIN; ALTER TABLE members RENAME phone TO mobile; CREATE TABLE saved (LIKE members INCLUDING ALL);
 	INSERT INTO saved TABLE members; COMMIT',
+  'BEGIN; ALTER TABLE guests DROP remark; ALTER TABLE guests RENAME pin TO remark;
+	CREATE TABLE visitors (LIKE guests INCLUDING ALL); INSERT INTO visitors TABLE guests; COMMIT',
   q(ALTER TYPE colour ADD VALUE 'blue'; INSERT INTO cars VALUES (1, 'blue')),
   'BEGIN; CREATE TABLE brief (id int PRIMARY KEY); INSERT INTO brief VALUES (1); DROP TABLE brief; COMMIT';
 catch_up($relay);
 is(query($relay, 'TABLE days'), 1, "a default partition takes the row of a dropped one");
 is(list_rows('stays'), 'c {id:1}', 'the rows of a renamed partitioned table have the new topic at once');
 is(list_rows('saved'), 'c {id:1,mobile:*}', 'a backup has the mask of a column that has just been renamed');
+is(list_rows('visitors'), 'c {id:1,remark:*,seat:7a}', '... also if it has taken the name of a clear column');
 is(list_rows('cars'), 'c {colour:blue,id:1}', 'a new label is sent');
 is(list_rows('brief'), 'c {id:1}', 'a table that is created, written and dropped in one transaction is sent');
 ok(!logged($relay, qr/ERROR/, $log), '... and nothing of this causes a failure');
