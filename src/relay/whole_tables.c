@@ -19,6 +19,7 @@
 #include "base/failpoint.h"
 #include "base/subtransaction.h"
 #include "own_catalog/relay_copies.h"
+#include "relay/computed_rows.h"
 #include "relay/descriptions.h"
 #include "relay/doubts.h"
 #include "relay/entry.h"
@@ -65,6 +66,7 @@ typedef struct Attempt
 
 static TkSource *reader;
 static const Attempt *copied;	/* the table whose rows are being read */
+static TkComputedRows *computed;	/* NULL: the source sends all columns of the present table */
 
 /* differing: the copies that are known to differ, and otherwise the others */
 static List *
@@ -86,19 +88,22 @@ list_attempts(const TkRelay *relay, bool differing)
 	return doubts;
 }
 
-/*
- * Refuses a table whose owner could run code with the relay's rights when a query of it is planned.  Only a query can
- * read generated columns.  The option "trust_table_owners" allows that to an ordinary login.
- */
+/* Names code of the table's owner that could run with the relay's rights when a query is planned, or returns NULL. */
+static const char *
+find_untrusted_code(const TkDoubt *doubt)
+{
+	if (doubt->relay->role != NULL && doubt->relay->trusts_owners)
+		return NULL;
+	return tk_find_owners_code(tk_control, doubt->source_oid);
+}
+
 static void
 refuse_owners_code(const TkDoubt *doubt)
 {
 	bool		is_ordinary = doubt->relay->role != NULL;
-	const char *code;
+	const char *code = find_untrusted_code(doubt);
 
-	if (is_ordinary && doubt->relay->trusts_owners)
-		return;
-	if ((code = tk_find_owners_code(tk_control, doubt->source_oid)) != NULL)
+	if (code != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("reading the generated columns of table %s could run code of its owner in %s", doubt->name,
@@ -108,15 +113,23 @@ refuse_owners_code(const TkDoubt *doubt)
 						 is_ordinary ? " The option \"trust_table_owners\": true allows the read." : "")));
 }
 
+static int
+read_source_text(void *buffer, int least, int most)
+{
+	tk_watch_meeting();
+	return tk_read_source_copy(reader, buffer, most);
+}
+
 /*
  * If the snapshot has other digests than the copy, the relay has yet to learn of a migration.  The plain form of COPY
- * plans no query and refuses a view, so it runs no code of the table's owner.
+ * plans no query and refuses a view, so it runs no code of the table's owner.  But it can't return generated columns.
  */
 static void
 begin_reading(Attempt *attempt)
 {
 	const TkDoubt *doubt = attempt->doubt;
 	const char *name = doubt->name;
+	List	   *columns = doubt->table.columns;
 	const char *digests;
 	TkTextRows	found;
 
@@ -135,15 +148,18 @@ begin_reading(Attempt *attempt)
 										 "SELECT WHERE to_regclass(%s)::oid = %s", name, quote_literal_cstr(name),
 										 doubt->source_oid), TK_NO_ARGS).nrows == 0)
 		tk_raise_changed();
+	computed = attempt->is_query && find_untrusted_code(doubt) != NULL ?
+		tk_plan_computed_rows(&doubt->table, read_source_text, &columns) : NULL;
+	if (computed != NULL)
+		attempt->is_query = false;
 	if (attempt->is_query)
 	{
 		refuse_owners_code(doubt);
-		tk_begin_source_copy(reader, psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT",
-											  tk_quote_names(doubt->table.columns), name));
+		tk_begin_source_copy(reader, psprintf("COPY (SELECT %s FROM ONLY %s) TO STDOUT", tk_quote_names(columns), name));
 	}
 	else
-		tk_begin_source_copy(reader, psprintf("COPY %s %s TO STDOUT", name, doubt->table.columns == NIL ? "" :
-											  psprintf("(%s)", tk_quote_names(doubt->table.columns))));
+		tk_begin_source_copy(reader, psprintf("COPY %s %s TO STDOUT", name,
+											  columns == NIL ? "" : psprintf("(%s)", tk_quote_names(columns))));
 }
 
 static bool
@@ -167,8 +183,7 @@ unlock_at_source(const Attempt *attempt)
 static int
 read_text(void *buffer, int least, int most)
 {
-	tk_watch_meeting();
-	return tk_read_source_copy(reader, buffer, most);
+	return computed != NULL ? tk_read_computed_rows(computed, buffer, most) : read_source_text(buffer, least, most);
 }
 
 /*

@@ -46,6 +46,9 @@ CREATE STATISTICS sums ON (id + tell()) FROM measured;
 INSERT INTO indexed TABLE plain;
 INSERT INTO measured TABLE plain;
 INSERT INTO later TABLE plain;
+CREATE TABLE loud (id int PRIMARY KEY, shout text GENERATED ALWAYS AS (word || '!') STORED, word text);
+INSERT INTO loud (id, word) VALUES (1, E'a\tb\nc\r\\.'), (2, NULL), (3, repeat('x', 200000));
+CREATE INDEX ON loud ((id + tell()));
 
 CREATE TYPE grade AS ENUM ('a', 'b', 'c');
 CREATE TABLE graded (id grade PRIMARY KEY);
@@ -56,8 +59,14 @@ SQL
 prepare_source($relay, $source, "'oc', 'reader'");
 query($relay, "CALL kafka.create_relay('oc', " . quote(address_of($source) . ' user=reader') . ')');
 create_pipeline($relay, 'oc', options => { include => 'public\..*', topic_partitions => 1, auto_repair => 'off' });
-is(count_records($_), 3, "table $_ gets its snapshot") foreach qw(plain later indexed measured graded);
-is(list_stored(), 'graded indexed measured', "only the tables with code of their owner are stored");
+is(count_records($_), 3, "table $_ gets its snapshot") foreach qw(plain later indexed measured graded loud);
+is(list_stored(), 'graded indexed loud measured', "only the tables with code of their owner are stored");
+my $loud = q(SELECT md5(string_agg((id, shout, word)::text, '' ORDER BY id)) FROM loud);
+is(query($relay, $loud), query($source, $loud), 'the relay computes the generated column that a plain COPY lacks');
+query($source, 'CLUSTER loud USING loud_pkey; ALTER TABLE loud ADD size int GENERATED ALWAYS AS (length(word)) STORED');
+catch_up($relay);
+is(query($relay, 'SELECT sum(size) FROM loud'), 200008, 'a comparison finds that the copy lacks a new generated column');
+query($relay, q(SELECT kafka.resync('oc', 'loud')));
 is(logged($source, qr/COPY public\.(plain|later)/), 0,
 	'built-in functions and those of extensions leave a table its ranges');
 
