@@ -194,7 +194,7 @@ def make_source() -> Schema:
     }
     forms = {"store": any_of({"enum": ["auto"]}, refer("switch"), STRING), "confirm": one_word(["kafka", "disk"]),
              "adopt": refer("switch"), "allow_publications": patterns, "login": one_word(["password", "aws"]),
-             "trust_table_owners": refer("switch")}
+             "publication": patterns, "trust_table_owners": refer("switch")}
     forms = choose(forms, re.findall(r'"(\w+)\\"', find_all(r'errhint\("Besides (.*\n.*)', "src/relay/calls.c")[0]))
     switches = read_json_macro("TK_RELAY_DEFAULT_OPTIONS")
     defaults = read_json_macro("TK_RELAY_OWN_DEFAULTS") | switches | {"login": "password"}

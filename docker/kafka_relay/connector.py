@@ -89,6 +89,13 @@ def list_publications(text: str) -> list[str]:
     return re.findall(r"""(?i)publication[._]name["']?[ \t:=]+["']?([^\s"',}]+)""", settings)
 
 
+def find_publication(text: str) -> str | None:
+    """Returns the publication that a connector reads. Only the plugin pgoutput has one."""
+    settings = re.sub(r"(?m)^[ \t\f]*[#!].*", "", text)
+    has_pgoutput = re.search(r"""(?i)plugin[._]name["']?[ \t:=]+["']?pgoutput""", settings)
+    return next(iter(list_publications(text)), "dbz_publication") if has_pgoutput else None
+
+
 def convert_connector(text: str, origin: str, pipeline: str = "") -> str:
     """origin: names the text in errors, such as "shop.yaml". pipeline: chooses among several connectors"""
     if text.lstrip().startswith(("{", "[", "/")) or not YAML_LINE.search(text):

@@ -136,6 +136,8 @@ class Draft:
             reason = find_obstacle(table)
             if not reason and table.is_internal and not include:
                 reason = 'its schema belongs to an extension or to the provider, so "include" lacks it'
+            if not reason and source.published is not None and table.qualified not in source.published:
+                reason = "the connector's publication lacks it"
             if not reason and not connector and table.has_identity and table.columns.keys() == OUTBOX_COLUMNS:
                 self.outboxes.append(table)
                 continue
@@ -150,6 +152,8 @@ class Draft:
             self.copied = list(map(give_key, self.copied))
         schemas = dict.fromkeys(table.schema for table in self.copied + self.excluded + self.outboxes)
         self.include = [include] if include else [rf"{escape_name(schema)}\..*" for schema in schemas]
+        if source.published is not None and not include:
+            self.include = list(map(escape_table, self.copied))
         self.sent = [table for table in self.copied if table.has_identity]
         self.keyless = [table for table in self.copied if not table.has_identity]
         self.guesses = guess_columns(self.copied)
@@ -183,6 +187,9 @@ class Draft:
             yield f"password: ${{{PASSWORD_VARIABLE}}}"
         if self.source.ca:
             yield f"ca: {{file: {format_literal(str(self.source.ca))}}}"
+        if self.source.publication:
+            yield "# The relay reads the connector's publication, so it needs no script. Keep that publication."
+            yield f"publication: {format_literal(self.source.publication)}"
         if len(self.include) == 1:
             yield f"include: {format_literal(self.include[0])}"
         else:
@@ -194,7 +201,7 @@ class Draft:
             yield "# The relay's disk has all rows of these tables, in clear. Otherwise the sink would stop at the"
             yield "# UPDATE of a row that is deleted before the relay has read its large values."
             yield f"store: {format_value('|'.join(['auto', *map(escape_table, self.stored)]))}"
-        if self.keyless:
+        if self.keyless and not self.source.publication:
             yield "# This option alters the source's tables that have no replica identity, so that they are sent too."
             yield '# A unique index may become the key. If a rule below omits its column, change that mask to "hash".'
             yield "# set_replica_identity: true"

@@ -9,7 +9,7 @@ from pathlib import Path
 import javaproperties
 from psycopg.conninfo import make_conninfo
 
-from .connector import convert_connector
+from .connector import convert_connector, find_publication
 from .draft import Draft
 from .inventory import PASSWORD_VARIABLE, Source, Table, inspect_source
 from .problems import BadUsage, Problem, say
@@ -85,7 +85,8 @@ def print_first_file(arguments: Namespace) -> None:
     connector = convert_connector(read_text(path, "the connector's file"), path.name,
                                   arguments.name or "") if path else ""
     url = arguments.url or make_conninfo(**find_connector_login(connector))
-    source = inspect_source(url, os.environ.get(PASSWORD_VARIABLE, ""), arguments.include or ".*", bool(path))
+    source = inspect_source(url, os.environ.get(PASSWORD_VARIABLE, ""), arguments.include or ".*", bool(path),
+                            find_publication(connector))
     guess_secrets(source.tables, arguments.settings)
     draft = Draft(source, choose_name(arguments.name, source), arguments.include, arguments.brokers,
                   str(path) if path else None, sink)

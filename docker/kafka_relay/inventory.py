@@ -9,7 +9,7 @@ from urllib.parse import quote, urlencode
 
 import psycopg
 from psycopg import pq
-from psycopg.rows import class_row
+from psycopg.rows import class_row, tuple_row
 
 from .jdbc import convert_jdbc_url
 from .options import omit
@@ -89,6 +89,14 @@ SELECT nspname AS schema, relname AS name, format('%%I.%%I', nspname, relname) A
 FROM roots r JOIN totals ON root = r.oid LEFT JOIN typed ON typed.attrelid = r.oid
 ORDER BY nspname, relname"""
 
+# A relay can't use a publication with publish_via_partition_root.
+FIND_PUBLICATION = """
+SELECT pubname, CASE WHEN NOT puballtables THEN ARRAY(
+    SELECT format('%%I.%%I', nspname, relname) FROM pg_get_publication_tables(pubname) t
+        JOIN pg_class c ON c.oid = coalesce(pg_partition_root(t.relid), t.relid)
+        JOIN pg_namespace n ON n.oid = relnamespace) END
+FROM pg_publication WHERE pubname = %s AND NOT pubviaroot"""
+
 LIST_RELAYS = """
 SELECT substring(slot_name FROM '^kafka_relay_(.*)') FROM pg_replication_slots WHERE slot_name ~ '^kafka_relay_'"""
 
@@ -124,6 +132,8 @@ class Source:
     ca: Path | None
     tables: list[Table]
     relays: list[str]
+    publication: str | None = None  # of the connector, if a relay can use it
+    published: list[str] | None = None  # the tables of that publication; None: it has all
 
 
 def parse_url(url: str) -> tuple[dict[str, str], list[str]]:
@@ -152,19 +162,25 @@ def format_url(parameters: dict[str, str]) -> str:
     return f"postgresql://{user}@{address}/{database}" + (f"?{query}" if query else "")
 
 
-def read_catalog(connection: psycopg.Connection[tuple[str]], include: str, is_takeover: bool
-                 ) -> tuple[list[Table], list[str]]:
+def read_catalog(connection: psycopg.Connection[tuple[str]], source: Source, include: str, is_takeover: bool,
+                 publication: str | None) -> None:
     arguments = {"include": include, "generated": not is_takeover, "computed": True, "takes_index": not is_takeover}
     try:
         connection.execute(PIN_SETTINGS)
-        return (connection.cursor(row_factory=class_row(Table)).execute(LIST_TABLES, arguments).fetchall(),
-                [name for name, in connection.execute(LIST_RELAYS)])
+        source.tables = connection.cursor(row_factory=class_row(Table)).execute(LIST_TABLES, arguments).fetchall()
+        source.relays = [name for name, in connection.execute(LIST_RELAYS)]
+        if publication and (found := connection.cursor(row_factory=tuple_row).execute(
+                FIND_PUBLICATION, [publication]).fetchone()):
+            source.publication, source.published = found
     except psycopg.Error as error:
         raise Problem("the source's tables could not be listed", error.diag.message_primary or str(error)) from None
 
 
-def inspect_source(url: str, password: str, include: str, is_takeover: bool) -> Source:
-    """password: counts unless the URL has one. libpq also looks at its variables and its password file."""
+def inspect_source(url: str, password: str, include: str, is_takeover: bool, publication: str | None) -> Source:
+    """password: counts unless the URL has one. libpq also looks at its variables and its password file.
+
+    publication: the one that the connector reads
+    """
     parameters, secrets = parse_url(url)
     login = {"connect_timeout": "10", "application_name": "kafka-relay init"} | (
         {"password": password} if password else {}) | parameters | {"client_encoding": "UTF8"}
@@ -180,11 +196,12 @@ def inspect_source(url: str, password: str, include: str, is_takeover: bool) -> 
                  if name in (*ADDRESS, "sslmode", "sslrootcert")}
         parameters = {"user": info.user, "dbname": info.dbname} | found | parameters
         needs_password = connection.pgconn.used_password or "password" in parameters
-        tables, relays = read_catalog(connection, include, is_takeover)
-    variables = {name: f"SOURCE_{name.upper()}" for name in secrets if name != "password"}
-    has_ca = parameters.get("sslrootcert", "system") != "system" and Path(parameters["sslrootcert"]).is_file()
-    ca = Path(parameters.pop("sslrootcert")).absolute() if has_ca else None
-    url = format_url(omit(parameters, [*secrets, "passfile", "service"]))
-    for name, variable in variables.items():
-        url += f"{'&' if '?' in url else '?'}{name}=${{{variable}}}"
-    return Source(url, parameters["dbname"], list(variables.values()), needs_password, ca, tables, relays)
+        variables = {name: f"SOURCE_{name.upper()}" for name in secrets if name != "password"}
+        has_ca = parameters.get("sslrootcert", "system") != "system" and Path(parameters["sslrootcert"]).is_file()
+        ca = Path(parameters.pop("sslrootcert")).absolute() if has_ca else None
+        url = format_url(omit(parameters, [*secrets, "passfile", "service"]))
+        for name, variable in variables.items():
+            url += f"{'&' if '?' in url else '?'}{name}=${{{variable}}}"
+        source = Source(url, parameters["dbname"], list(variables.values()), needs_password, ca, [], [])
+        read_catalog(connection, source, include, is_takeover, publication)
+    return source

@@ -130,6 +130,8 @@ def drop_all(session: Session, arguments: Namespace) -> Facts:
         raise Problem("the pipelines have changed meanwhile, so nothing was removed", hint="Repeat the command.")
     await_kafka(session, pipelines, arguments)
     removed = {"name": relay, "role": session.fetch("SELECT quote_ident(role) FROM kafka.relay") or ""}
+    if session.fetch("SELECT kafka.relay_has_given_publications()"):
+        removed["has_publication"] = True
     with removals.note_removed(session, removed), show_progress("removing the relay"):
         for name in pipelines:
             removals.note_moved_masks(session, name)
@@ -145,6 +147,10 @@ def remove_relay(arguments: Namespace) -> None:
         if not removed or removals.has_relay(session):
             removed = drop_all(session, arguments)
         relay, role = removed["name"], removed["role"]
+        if removed.get("has_publication"):
+            say(f'relay "{relay}" is removed, and its publications stay. An empty volume creates it again, so delete '
+                "the container.")
+            return
         print(session.fetch("SELECT kafka.clean_source_sql(%s)", relay), flush=True)
     say(f'relay "{relay}" is removed. Let the source\'s administrator run the printed script.')
     if not role:

@@ -7,11 +7,11 @@ from dataclasses import replace
 
 from .document import join_alternatives
 from .guards import object_to_exclude, object_to_removal
-from .notes import list_noted_pipelines, read_source
+from .notes import list_noted_pipelines
 from .options import Options
 from .patterns import list_matching
 from .permission import Objection
-from .session import Session
+from .session import Facts, Session
 from .settings import Relay
 
 PATTERNS = "include", "exclude"
@@ -36,10 +36,9 @@ def object_to_address(lost: str, own: str) -> list[Objection]:
 
 
 class LostRelay:
-    def __init__(self, session: Session, wanted: Relay, conninfo: str, options: Options) -> None:
-        """options: those of the new relay, with the extension's defaults"""
+    def __init__(self, session: Session, wanted: Relay, conninfo: str, options: Options, found: Facts) -> None:
+        """options: those of the new relay, with the extension's defaults. found: the result of read_notes()"""
         self.session, self.wanted, self.conninfo = session, wanted, conninfo
-        found = read_source(session, wanted.name, conninfo, options["login"])
         self.id: str | None = found.get("relay")
         self.notes: list[Options] = found["notes"]
         self.note: Options = next((note for note in self.notes if note["is"] == "relay"), {})

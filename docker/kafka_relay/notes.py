@@ -1,4 +1,4 @@
-"""Reads the notes at the source, by which a successor learns of pauses, drops and a removal.
+"""Reads the relay's notes, by which a successor learns of pauses, drops and a removal.
 
 "A note" in src/relay/receiver/README lists their fields.
 """
@@ -11,7 +11,7 @@ from .progress import show_progress
 from .session import Facts, Session
 
 READ_CONNECTION = """
-SELECT r.name, subconninfo, coalesce(r.options ->> 'login', 'password')
+SELECT r.name, subconninfo, coalesce(r.options ->> 'login', 'password'), r.options ? 'publication'
 FROM kafka.relay r JOIN pg_subscription ON subname = 'kafka_relay_' || r.name
     AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())"""
 
@@ -19,9 +19,10 @@ FROM kafka.relay r JOIN pg_subscription ON subname = 'kafka_relay_' || r.name
 FIND_AWAITED = "SELECT 1 FROM kafka.relay_heir h WHERE kafka.relay_awaits(h)"
 
 
-def read_source(session: Session, relay: str, conninfo: str, login: str) -> Facts:
-    """Returns the current "notes", and the "settings" of the relay that has written them."""
-    found: Facts = session.fetch("SELECT kafka.relay_list_source(%s, %s, %s, true)", relay, conninfo, login)
+def read_notes(session: Session, relay: str, conninfo: str, login: str, in_kafka: bool) -> Facts:
+    """Returns the current "notes", and the id and the "settings" of the "relay" that has written them."""
+    function = "relay_list_lost_in_kafka" if in_kafka else "relay_list_source"
+    found: Facts = session.fetch(f"SELECT kafka.{function}(%s, %s, %s, true)", relay, conninfo, login)
     return found
 
 
@@ -44,7 +45,7 @@ def await_note(session: Session, pipeline: str, state: str, list_noted: Callable
     try:
         with show_progress(f"waiting until the source knows that the pipeline is {state}"):
             while relays := session.run(READ_CONNECTION):
-                if pipeline in list_noted(read_source(session, *relays[0])["notes"]):
+                if pipeline in list_noted(read_notes(session, *relays[0])["notes"]):
                     return
                 if time.monotonic() > deadline or session.run(FIND_AWAITED):
                     break

@@ -8,7 +8,7 @@ from .scratch import open_scratch_session
 from .settings import Inputs, allow_publications_of
 
 SCRIPT_VARIABLES = ("RELAY_NAME", "RELAY_INCLUDE", "RELAY_EXCLUDE", "RELAY_EVENT_TRIGGERS",
-                    "RELAY_SET_REPLICA_IDENTITY", "RELAY_ALLOW_PUBLICATIONS", "RELAY_CONNECTOR")
+                    "RELAY_SET_REPLICA_IDENTITY", "RELAY_ALLOW_PUBLICATIONS", "RELAY_PUBLICATION", "RELAY_CONNECTOR")
 
 
 def print_preparation(arguments: Namespace) -> None:

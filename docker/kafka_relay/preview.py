@@ -101,8 +101,8 @@ def list_source_tables(conninfo: str, relay: Relay, with_leaves: bool, owners_co
                 "with_leaves": with_leaves, "include": relay.include, "exclude": relay.exclude,
                 "generated": relay.options.get("generated_columns") is not False,
                 "computed": relay.options.get("computed_columns") is not False,
-                "takes_index": all(relay.options.get(key) is not False
-                                   for key in ("set_replica_identity", "event_triggers"))})
+                "takes_index": "publication" not in relay.options and all(
+                    relay.options.get(key) is not False for key in ("set_replica_identity", "event_triggers"))})
             return [SourceTable(*row) for row in rows]
     except psycopg.Error as error:
         # libpq's own messages may quote a part of a malformed password.

@@ -4,15 +4,16 @@ from dataclasses import replace
 from psycopg.conninfo import conninfo_to_dict
 
 from . import defaults
+from .cluster import Cluster
 from .conninfo import build_conninfo
 from .guards import object_to_exclude, object_to_removal
 from .lost_relay import LostRelay
-from .notes import read_source
+from .notes import read_notes
 from .options import Options, find_changes, make_digest, make_resets, omit, show
 from .permission import Objection
 from .pipeline import CONNECTOR
 from .problems import Problem, format_message, log, refuse_key
-from .session import Session, SqlProblem
+from .session import Facts, Session, SqlProblem
 from .settings import OF_TAKEOVER, SOURCE_KEYS, Relay, Settings
 from .volume import has_access
 
@@ -104,6 +105,8 @@ class RelayStep:
         self.options = omit(self.wanted.options, OF_CREATION)
         if any(each.get(CONNECTOR) for each in [self.memory, *self.memory.get("pipelines", {}).values()]):
             self.options = OF_TAKEOVER | self.options
+        self.has_publication = "publication" in self.options
+        self.in_kafka: Facts | None = None  # what Kafka has of a lost relay, once it was asked
 
     def check_identity(self) -> None:
         name = self.row.get("name")
@@ -188,21 +191,34 @@ class RelayStep:
                           'source: "url" leads to a database that this relay has not followed')]
 
     def finds_relay(self, conninfo: str) -> bool:
+        """Does the source have this relay's objects, or with the option "publication" its slot?"""
         login = (self.present | self.find_changes())["login"]
+        query = ("SELECT kafka.relay_list_lost_in_kafka(%s, %s, %s, false) -> 'has_slot'" if self.has_publication
+                 else "SELECT kafka.relay_finds_lost(%s, %s, %s)")
         with self.session.transaction():
-            return bool(self.session.fetch("SELECT kafka.relay_finds_lost(%s, %s, %s)", self.wanted.name, conninfo,
-                                           login))
+            return bool(self.session.fetch(query, self.wanted.name, conninfo, login))
+
+    def read_lost(self, conninfo: str) -> Facts:
+        """Kafka is asked with the file's settings, which a new volume doesn't have yet."""
+        arguments = self.session, self.wanted.name, conninfo, (defaults.OF_RELAY | self.options)["login"]
+        if not self.has_publication:
+            return read_notes(*arguments, in_kafka=False)
+        if self.in_kafka is None:
+            with self.session.transaction(rolls_back=True):
+                Cluster(self.session, self.settings).apply()
+                self.in_kafka = read_notes(*arguments, in_kafka=True)
+        return self.in_kafka
 
     def will_adopt(self, conninfo: str) -> bool:
-        adopts = (defaults.OF_RELAY | self.wanted.options)["adopt"]
-        return not self.row and adopts is True and self.finds_relay(conninfo)
+        if self.row or (defaults.OF_RELAY | self.wanted.options)["adopt"] is not True:
+            return False
+        return bool(self.read_lost(conninfo)["relay"]) if self.has_publication else self.finds_relay(conninfo)
 
     def was_removed(self, conninfo: str) -> bool:
         """Has another container removed the relay? A volume that has had the relay, or has begun to, knows better."""
         if self.row or "include" in self.session.recall():
             return False
-        found = read_source(self.session, self.wanted.name, conninfo, (defaults.OF_RELAY | self.options)["login"])
-        return any(note["is"] == "removed" for note in found["notes"])
+        return any(note["is"] == "removed" for note in self.read_lost(conninfo)["notes"])
 
     def name_role(self) -> str:
         """Returns the user of "url" as SQL writes it."""
@@ -211,7 +227,7 @@ class RelayStep:
     def find_lost(self, conninfo: str) -> LostRelay | None:
         if not self.will_adopt(conninfo):
             return None
-        lost = LostRelay(self.session, self.wanted, conninfo, defaults.OF_RELAY | self.options)
+        lost = LostRelay(self.session, self.wanted, conninfo, defaults.OF_RELAY | self.options, self.read_lost(conninfo))
         self.old_defaults = lost.old_defaults
         self.present |= self.old_defaults
         return lost
@@ -251,8 +267,11 @@ class RelayStep:
         """Returns the source's warnings, or raises what it lacks.
 
         create_relay() checks the source, and stores its own row before it creates anything there. So in a session
-        that can't write, the call ends just after its checks.
+        that can't write, the call ends just after its checks. That session would find no notes in Kafka before the
+        volume has the foreign server.
         """
+        if self.has_publication and self.will_adopt(conninfo) and not self.session.has_own_server():
+            return []
         with Session(self.session.login) as session, session.collect_warnings() as warnings:
             session.run("SET default_transaction_read_only = on")
             try:
@@ -264,7 +283,7 @@ class RelayStep:
 
     def check_change(self, conninfo: str) -> list[Problem]:
         """Returns the warnings of alter_relay(), or raises its error, as for a source that lacks a new script."""
-        if not self.list_changes():
+        if not self.list_changes() and not self.has_publication:
             return []
         with self.session.transaction(), self.session.collect_warnings() as warnings:
             self.session.run("SELECT kafka.relay_check_change(%s, %s, %s, %s, %s)", self.wanted.name,

@@ -12,7 +12,8 @@ from .texts import MAX_SIZE, decode_text, read_bytes
 OF_SOURCE = {"RELAY_SOURCE": "url", "RELAY_SOURCE_PASSWORD": "password", "RELAY_SOURCE_CA": "ca",
              "RELAY_INCLUDE": "include", "RELAY_EXCLUDE": "exclude", "RELAY_STORE": "store", "RELAY_CONFIRM": "confirm",
              "RELAY_ADOPT": "adopt", "RELAY_EVENT_TRIGGERS": "event_triggers",
-             "RELAY_SET_REPLICA_IDENTITY": "set_replica_identity", "RELAY_ALLOW_PUBLICATIONS": "allow_publications"}
+             "RELAY_SET_REPLICA_IDENTITY": "set_replica_identity", "RELAY_ALLOW_PUBLICATIONS": "allow_publications",
+             "RELAY_PUBLICATION": "publication"}
 OF_RELAY = {"RELAY_NAME": "name", "RELAY_METRICS": "metrics"}
 OF_PIPELINE = {"RELAY_CONNECTOR": "connector", "RELAY_CONNECTOR_OFFSET": "start_offset"}
 NAMES = (*OF_RELAY, *OF_SOURCE, "RELAY_BROKERS", "RELAY_KAFKA_PROPERTIES", "RELAY_KAFKA_SECRETS", "RELAY_OPTIONS",

@@ -11,6 +11,8 @@ UPDATE kafka.relay SET options = options || '{"computed_columns": false}',
 	old_defaults = old_defaults || '{"computed_columns": false}'
 WHERE old_defaults IS NOT NULL;
 
+ALTER TABLE kafka.relay ADD COLUMN notes_place jsonb, ADD COLUMN first_xid xid8;
+
 -- An ordinary login no longer reads as a table's owner, so "store": "auto" must ask again which tables have ranges.
 ALTER TABLE kafka.relay_table ADD COLUMN is_withheld boolean NOT NULL DEFAULT false;
 UPDATE kafka.relay_table SET source_bytes = NULL FROM kafka.relay WHERE is_automatic AND role IS NOT NULL;

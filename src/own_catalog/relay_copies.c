@@ -210,6 +210,13 @@ tk_list_uncopied_columns(Oid relid)
 	return find_described_text(relid, "generated");
 }
 
+const char *
+tk_find_unpublished_changes(Oid relid, const char **hint)
+{
+	*hint = find_described_text(relid, "publishing_hint");
+	return find_described_text(relid, "lacks_changes");
+}
+
 /* key: a member of the copy's description that has the inputs of generated columns */
 static List *
 list_described_generated(Oid relid, const char *key)

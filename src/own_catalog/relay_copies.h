@@ -79,6 +79,9 @@ extern const char *tk_find_copy_obstacle(Oid relid, const char **hint);
 /* Names the generated columns of a copy's table, which the copy lacks.  NULL: it has none, or is no copy. */
 extern const char *tk_list_uncopied_columns(Oid relid);
 
+/* Returns "updates", "deletes" or "updates and deletes" if the user's publication lacks these for a copy, or NULL. */
+extern const char *tk_find_unpublished_changes(Oid relid, const char **hint);
+
 typedef struct TkUnpublishedColumn
 {
 	const char *name;

@@ -26,6 +26,8 @@
 #include "relay/claim.h"
 #include "relay/copies.h"
 #include "relay/descriptions.h"
+#include "relay/given_publications.h"
+#include "relay/note_keeping.h"
 #include "relay/readiness.h"
 #include "relay/source.h"
 #include "relay/supply/wipe.h"
@@ -41,7 +43,14 @@
 	"CREATE OPERATOR CLASS %1$s.any_row_ops FOR TYPE integer USING btree " \
 	"AS OPERATOR 3 %1$s.===, FUNCTION 1 btint4cmp(integer, integer)"
 
-#define NAME_DATABASE "SELECT oid FROM pg_database WHERE datname = current_database()"
+/* Under the user's publications a table stays wanted while it has a copy, or had one on the lost relay. */
+#define LIST_COPIED_NAMES "SELECT ARRAY(SELECT format('%I.%I', nspname, relname) FROM kafka.relay_table " \
+	"JOIN pg_class c ON c.oid = \"table\" JOIN pg_namespace n ON n.oid = relnamespace) " \
+	"FROM kafka.relay WHERE cluster <> $1"
+#define FIND_NAMED "SELECT ARRAY(SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace " \
+	"WHERE format('%I.%I', nspname, relname) = ANY ($1::text[]))"
+#define LIST_NOTED "SELECT ARRAY(SELECT DISTINCT jsonb_path_query($1::jsonb, " \
+	"'$ ? (@.is_same_cluster == true).notes.note ? (@.\"is\" == \"copy\").oid')::text)"
 
 /* The source's types of the kinds that the relay creates itself.  A copied type stays even if no table uses it. */
 #define LIST_TYPES \
@@ -199,12 +208,32 @@ detach_copies(const TkRelay *relay, const char *renews_since, bool has_same_hist
 	tk_relay_commit();
 }
 
+void
+tk_prepare_source(TkSource *source, const TkRelay *relay)
+{
+	if (relay->publications == NULL)
+	{
+		tk_install_at_source(source, relay);
+		return;
+	}
+	tk_check_given_publications(source, relay);
+
+	/* The login reads as an ordinary one, unless it is a superuser (receiver/read_plans.sql). */
+	(void) tk_relay_query("UPDATE kafka.relay SET role = $1",
+						  TK_ARGS(tk_text_at(tk_source_query(source, "SELECT current_user "
+															 "WHERE current_setting('is_superuser') = 'off'",
+															 TK_NO_ARGS), 0, 0)));
+}
+
 /* The slot's creation, or an adoption's fence, flushes these transactions. */
 static void
 publish_tables(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	tables = tk_relay_query(LIST_UNPUBLISHED, TK_ARGS(tk_read_all_facts(source, relay, "{}")));
+	TkTextRows	tables;
 
+	if (relay->publications != NULL)
+		return;
+	tables = tk_relay_query(LIST_UNPUBLISHED, TK_ARGS(tk_read_all_facts(source, relay, "{}")));
 	(void) tk_source_query(source, "SET synchronous_commit = off", TK_NO_ARGS);
 	tk_ask_for_publishing(source, relay, tables);
 }
@@ -264,12 +293,16 @@ keep_truncated_keys(const char *message)
 static Catalog
 read_catalog(TkSource *reader, const TkRelay *relay)
 {
-	Catalog		catalog;
+	Catalog		catalog = {.cluster = tk_name_source_cluster(reader)};
+	TkTextRows	names = tk_relay_query(LIST_COPIED_NAMES, TK_ARGS(catalog.cluster));
+	TkRelay		reading = *relay;
 
-	catalog.cluster = psprintf("%s.%s", tk_text_at(tk_source_query(reader, "IDENTIFY_SYSTEM", TK_NO_ARGS), 0, 0),
-							   tk_text_at(tk_source_query(reader, NAME_DATABASE, TK_NO_ARGS), 0, 0));
+	/* In another cluster the OIDs of the copies mean other tables.  A replication connection takes no parameters. */
+	if (relay->publications != NULL && names.nrows > 0)
+		reading.kept = tk_text_at(tk_query_catalog(reader, "named_tables", FIND_NAMED,
+												   TK_ARGS(tk_text_at(names, 0, 0))), 0, 0);
 	catalog.types = tk_text_at(tk_source_query(reader, LIST_TYPES, TK_NO_ARGS), 0, 0);
-	catalog.facts = tk_read_all_facts(reader, relay, catalog.types);
+	catalog.facts = tk_read_all_facts(reader, &reading, catalog.types);
 	return catalog;
 }
 
@@ -282,7 +315,8 @@ follow_catalog(const Catalog *catalog)
 	const char *objects = tk_text_at(tk_relay_query(LIST_NAMES, TK_ARGS(catalog->facts, catalog->types)), 0, 0);
 	TkTextRows	messages = tk_relay_query(DESCRIBE_WANTED, TK_ARGS(catalog->facts));
 
-	(void) tk_relay_query("SELECT kafka.relay_discard_readings(); DELETE FROM kafka.relay_placement", TK_NO_ARGS);
+	(void) tk_relay_query("SELECT kafka.relay_discard_readings(); DELETE FROM kafka.relay_placement; "
+						  "UPDATE kafka.relay SET first_xid = NULL", TK_NO_ARGS);
 	if (tk_relay_query("UPDATE kafka.relay SET cluster = $1 WHERE cluster IS DISTINCT FROM $1 RETURNING true",
 					   TK_ARGS(catalog->cluster)).nrows > 0)
 		match_copies_by_name(objects);
@@ -344,11 +378,15 @@ read_timelines(void *arg)
 	return true;
 }
 
-/* The note comes first, so that no later adoption takes the new slot for the lost relay's. */
+/*
+ * The note comes first, so that no later adoption takes the new slot for the lost relay's.  Notes in Kafka may be those
+ * of this source's original, and get none.  A later heir then waits because the slot doesn't fit its position.
+ */
 static XLogRecPtr
 replace_lost_slot(const TkRelay *relay, TkSource *creator, TkSource *source)
 {
-	(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.keep_notes($1, to_jsonb(ARRAY(SELECT body -> 'note' "
+	if (relay->publications == NULL)
+		(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.keep_notes($1, to_jsonb(ARRAY(SELECT body -> 'note' "
 						 "FROM kafka_relay_NAME.message WHERE NOT body ? 'until' "
 						 "UNION SELECT '{\"is\": \"new_slot\"}')))", TK_ARGS(relay->id));
 	tk_drop_source_slot(source, relay);
@@ -391,7 +429,7 @@ read_shapes(TkSource *reader, const TkRelay *relay, const Catalog *catalog)
 	TkTextRows	wanted = tk_relay_query("SELECT kafka.relay_list_wanted($1::jsonb)", TK_ARGS(catalog->facts));
 
 	return tk_text_at(tk_query_catalog(reader, "message_shapes", tk_fill_in_prefix(relay, message_shapes),
-									   TK_ARGS(tk_text_at(wanted, 0, 0))), 0, 0);
+									   TK_ARGS(tk_text_at(wanted, 0, 0), relay->publications)), 0, 0);
 }
 
 /* If the lost relay has released its source, this one is released too. */
@@ -404,17 +442,41 @@ inherit_release(const TkRelay *relay, const char *notes)
 }
 
 /*
+ * Returns a row like that of the source's adopt(): the position of the slot, if it can be used, and the notes that still
+ * apply.  The notes in Kafka are those that create_relay() has read before it has watched the lost relay.
+ */
+static TkTextRows
+take_notes(TkSource *source, TkRelay *relay)
+{
+	TkTextRows	slot;
+
+	if (relay->publications == NULL)
+		return tk_ask_source(source, relay, "SELECT * FROM kafka_relay_NAME.adopt($1)", TK_ARGS(relay->id));
+	if (!tk_takes_other_settings())
+		relay->kept = tk_text_at(tk_relay_query(LIST_NOTED, TK_ARGS(relay->lost)), 0, 0);
+	slot = tk_source_query(source, "SELECT confirmed_flush_lsn FROM pg_replication_slots s WHERE slot_name = $1 "
+						   "AND database = current_database() AND wal_status <> 'lost' "
+						   "AND to_jsonb(s) ->> 'invalidation_reason' IS NULL", TK_ARGS(relay->prefix));
+
+	/* The backlog must end after the slot's position, even if the source is idle (receiver/adoption.sql). */
+	(void) tk_source_query(source, "SELECT pg_current_xact_id()", TK_NO_ARGS);
+	return tk_relay_query("SELECT $2, to_jsonb(ARRAY(SELECT n FROM jsonb_array_elements($1::jsonb -> 'notes') n "
+						  "WHERE ((n ->> 'until')::pg_lsn <= $2::pg_lsn) IS NOT TRUE))",
+						  TK_ARGS(relay->lost, tk_text_at(slot, 0, 0)));
+}
+
+/*
  * The supervisor enables the subscription when the pipelines exist.  A slot that is lost, or whose publications are, is
  * made anew.  A released source gets no slot.
  */
 void
-tk_adopt_relay(const TkRelay *relay)
+tk_adopt_relay(TkRelay *relay)
 {
 	TkSource   *source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
 	TkSource   *creator = tk_connect_catalog_reader(relay);
 	TkTextRows	system = tk_source_query(creator, "IDENTIFY_SYSTEM", TK_NO_ARGS);
 	Timelines	timelines = {creator, tk_text_at(system, 0, 1), NULL};
-	bool		has_slot = tk_bool_at(tk_ask_source(source, relay, "SELECT " TK_HAS_PUBLICATIONS, TK_NO_ARGS), 0, 0);
+	bool		has_slot = relay->publications != NULL || tk_has_own_publications(source, relay);
 	TkTextRows	lost;
 	Catalog		catalog;
 	const char *shapes;
@@ -426,13 +488,13 @@ tk_adopt_relay(const TkRelay *relay)
 	if (strcmp(timelines.present, "1") != 0)
 		(void) tk_try_subtransaction(read_timelines, &timelines);
 	tk_prove_relay_lost(source, relay);
-	tk_install_at_source(source, relay);
+	tk_prepare_source(source, relay);
 	detach_copies(relay, NULL, false);
-	lost = tk_ask_source(source, relay, "SELECT * FROM kafka_relay_NAME.adopt($1)", TK_ARGS(relay->id));
+	lost = take_notes(source, relay);
 	notes = tk_text_at(lost, 0, 1);
 	is_released = inherit_release(relay, notes);
 	has_slot = has_slot && !is_released && tk_text_at(lost, 0, 0) != NULL;
-	if (tk_takes_other_settings())
+	if (relay->publications == NULL && tk_takes_other_settings())
 		follow_new_patterns(relay, has_slot);
 	described = has_slot || is_released ? tk_read_present_catalog(relay, creator, source) :
 		replace_lost_slot(relay, creator, source);
@@ -463,7 +525,9 @@ tk_prepare_renewed_stream(const TkRelay *relay, const char *since)
 	XLogRecPtr	start;
 	Catalog		catalog;
 
-	tk_install_at_source(source, relay);
+	if (relay->publications != NULL && tk_has_lost_claim(source, relay))
+		tk_raise_replaced(relay);
+	tk_prepare_source(source, relay);
 	detach_copies(relay, since, since != NULL || (!relay->is_released && has_lost_only_slot(source, creator, relay)));
 	tk_stop_subscription(relay);
 	tk_drop_source_slot(source, relay);
@@ -491,6 +555,20 @@ tk_attach_relay(const TkRelay *relay)
 	tk_start_subscription(relay);
 }
 
+/* If the notes outlast the slot, the next relay of this name waits for the user, which loses nothing. */
+static void
+remove_slot_and_notes(const TkRelay *relay)
+{
+	TkSource   *source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
+
+	if (!tk_has_lost_claim(source, relay))
+	{
+		tk_drop_source_slot(source, relay);
+		tk_withdraw_notes(relay);
+	}
+	tk_close_source(source);
+}
+
 /* With the mode off this server may be a clone, and the objects at the source the original's. */
 static bool
 remove_from_source(void *arg)
@@ -501,7 +579,10 @@ remove_from_source(void *arg)
 		ereport(ERROR,
 				(errmsg("%s", relay->conninfo == NULL ? "the subscription with the connection string was dropped" :
 						TK_MODE_OFF_REASON)));
-	tk_remove_from_source(relay);
+	if (relay->publications != NULL)
+		remove_slot_and_notes(relay);
+	else
+		tk_remove_from_source(relay);
 	return true;
 }
 

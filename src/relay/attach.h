@@ -9,6 +9,7 @@
 
 #include "postgres.h"
 
+#include "relay/connection.h"
 #include "relay/definition.h"
 
 /* Creates the relay's subscription, which is disabled, or gives it another connection string.  Doesn't commit. */
@@ -37,9 +38,12 @@ extern void tk_remove_relay(const TkRelay *relay);
 extern const ErrorData *tk_try_remove_relay(const TkRelay *relay);
 
 /* Gives a new relay the objects and the slot of a lost one, and makes its copies.  The caller commits. */
-extern void tk_adopt_relay(const TkRelay *relay);
+extern void tk_adopt_relay(TkRelay *relay);
 
 /* The stream begins anew at this position of the source, so no heir may pass over later transactions.  Commits. */
 extern void tk_forget_later_positions(const TkRelay *relay, XLogRecPtr position);
+
+/* Installs the relay's objects at the source, or checks the user's publications.  Stores the relay's role there. */
+extern void tk_prepare_source(TkSource *source, const TkRelay *relay);
 
 #endif							/* TK_RELAY_ATTACH_H */

@@ -12,6 +12,7 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "pgstat.h"
+#include "replication/worker_internal.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 
@@ -26,7 +27,9 @@
 #include "publishing/definition_checks.h"
 #include "registry/registry.h"
 #include "relay/attach.h"
+#include "relay/descriptions.h"
 #include "relay/entry.h"
+#include "relay/given_publications.h"
 #include "relay/readiness.h"
 #include "relay/source.h"
 #include "relay/subscribers.h"
@@ -252,7 +255,7 @@ take_trust(TkRelay *relay, const char *given)
 
 /* Returns the other options.  Only a new relay looks at this one, so it isn't stored. */
 static const char *
-take_publications(TkRelay *relay, const char *given)
+take_allowed_publications(TkRelay *relay, const char *given)
 {
 	TkTextRows	parts = tk_relay_query("SELECT $1::jsonb - 'allow_publications', nullif(a, 'null'), "
 									   "a <> 'null' AND a @? '$[*] ? (@.type() != \"string\")' "
@@ -267,6 +270,32 @@ take_publications(TkRelay *relay, const char *given)
 	return tk_text_at(parts, 0, 0);
 }
 
+/* Returns the other options.  An existing relay can get other publications, but keeps its way to follow the source. */
+static const char *
+take_given_publications(TkRelay *relay, const char *given)
+{
+	TkTextRows	parts = tk_relay_query("SELECT $1::jsonb - 'publication', p IS NOT NULL, nullif(p, 'null'), "
+									   "p = '[]' OR p <> 'null' AND p @? '$[*] ? (@.type() != \"string\" || @ == \"\")' "
+									   "OR p @? 'strict $[*] ? (@.type() == \"array\")' "
+									   "FROM jsonb_extract_path($1::jsonb, 'publication') p", TK_ARGS(given));
+
+	if (tk_bool_at(parts, 0, 3))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid value for option \"%s\" of a relay", "publication"),
+				 errhint("Write the name of a publication, or an array of such names.")));
+	if (!tk_bool_at(parts, 0, 1))
+		return tk_text_at(parts, 0, 0);
+	if (relay->id != NULL && (relay->publications == NULL) != (tk_text_at(parts, 0, 2) == NULL))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("relay \"%s\" was created %s the option \"publication\", and that cannot be changed", relay->name,
+						relay->publications != NULL ? "with" : "without"),
+				 errhint("Remove the relay and create it again. Its pipelines then send their tables anew.")));
+	relay->publications = tk_text_at(parts, 0, 2);
+	return tk_text_at(parts, 0, 0);
+}
+
 /* Sets the options that only the relay knows, and returns the other options.  A null stands for the default. */
 static const char *
 take_own_options(TkRelay *relay, const char *given)
@@ -275,7 +304,7 @@ take_own_options(TkRelay *relay, const char *given)
 										"FROM jsonb_each($2::jsonb) WHERE $1::jsonb -> key = 'null'",
 										TK_ARGS(given, TK_RELAY_OWN_DEFAULTS));
 
-	given = take_trust(relay, take_publications(relay, tk_text_at(filled, 0, 0)));
+	given = take_trust(relay, take_allowed_publications(relay, take_given_publications(relay, tk_text_at(filled, 0, 0))));
 	return take_login(relay, take_handover(relay, take_store(relay, given)));
 }
 
@@ -299,11 +328,17 @@ change_options(TkRelay *relay, const char *given)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("invalid options of a relay: %s", given),
-				 errhint("Besides \"store\", \"confirm\", \"adopt\", \"allow_publications\", \"login\" and "
-						 "\"trust_table_owners\" there are these options, each true or false, with their "
+				 errhint("Besides \"store\", \"confirm\", \"adopt\", \"allow_publications\", \"login\", "
+						 "\"publication\" and \"trust_table_owners\" there are these options, each true or false, with their "
 						 "defaults: %s", TK_RELAY_DEFAULT_OPTIONS)));
 	relay->options = tk_text_at(tk_relay_query("SELECT $1::jsonb || jsonb_strip_nulls($2::jsonb || $3::jsonb)",
 											   TK_ARGS(TK_RELAY_DEFAULT_OPTIONS, relay->options, given)), 0, 0);
+	if (relay->publications != NULL && strstr(relay->options, "\"set_replica_identity\": true") != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("a relay with the option \"publication\" cannot have \"set_replica_identity\""),
+				 errdetail("Such a relay alters no table at its source."),
+				 errhint("Leave that option out, and let the owners of the tables set their replica identities.")));
 	relay->old_defaults = tk_text_at(tk_relay_query("SELECT $1::jsonb - ARRAY(SELECT jsonb_object_keys($2::jsonb))",
 													TK_ARGS(relay->old_defaults, given)), 0, 0);
 }
@@ -321,15 +356,17 @@ store_options(const TkRelay *relay)
 		(void) tk_relay_query("UPDATE kafka.relay SET confirm = $1", TK_ARGS(relay->confirms_kafka ? "kafka" : "disk"));
 		tk_all_definitions_change();
 	}
-	if (has_new_options || relay->login != stored->login || relay->trusts_owners != stored->trusts_owners)
-		(void) tk_relay_query("UPDATE kafka.relay SET options = $1::jsonb || $2::jsonb || $3::jsonb",
-							  TK_ARGS(relay->options, relay->login == TK_LOGIN_AWS ? "{\"login\": \"aws\"}" : "{}",
-									  relay->trusts_owners ? "{\"trust_table_owners\": true}" : "{}"));
+	if (has_new_options || relay->login != stored->login || relay->trusts_owners != stored->trusts_owners ||
+		relay->publications != NULL)
+		(void) tk_relay_query("UPDATE kafka.relay SET options = $1::jsonb || jsonb_strip_nulls(jsonb_build_object("
+							  "'login', $2, 'trust_table_owners', $3::boolean, 'publication', $4::jsonb))",
+							  TK_ARGS(relay->options, relay->login == TK_LOGIN_AWS ? "aws" : NULL,
+									  relay->trusts_owners ? "true" : NULL, relay->publications));
 
 	/* "store": "auto" then asks again which tables have ranges. */
 	if (relay->trusts_owners != stored->trusts_owners)
 		(void) tk_relay_query("UPDATE kafka.relay_table SET source_bytes = NULL WHERE is_automatic", TK_NO_ARGS);
-	if (has_new_options && !tk_uses_event_triggers(relay))
+	if (has_new_options && relay->publications == NULL && !tk_uses_event_triggers(relay))
 		ereport(WARNING,
 				(errmsg("relay \"%s\" has no event triggers, and finds some migrations only after seconds",
 						relay->name),
@@ -370,7 +407,8 @@ define_relay(const TkRelay *relay)
 						  TK_ARGS(relay->name, relay->include, relay->exclude, relay->inherited));
 	store_options(relay);
 	if (relay->adopts)
-		(void) tk_relay_query("UPDATE kafka.relay SET adoption = '{}'", TK_NO_ARGS);
+		(void) tk_relay_query("UPDATE kafka.relay SET adoption = jsonb_strip_nulls("
+							  "jsonb_build_object('lost', $1::jsonb - 'notes'))", TK_ARGS(relay->lost));
 	if (tk_relay_query("SELECT FROM pg_roles WHERE rolname = 'kafka_relay'", TK_NO_ARGS).nrows == 0)
 		(void) tk_relay_query("CREATE ROLE kafka_relay", TK_NO_ARGS);
 	tk_store_conninfo(relay, relay->conninfo);
@@ -453,10 +491,11 @@ tell_of_heirs(const char *name)
 
 /* The supervisor runs from the start, so that it can clean up if this session is ended. */
 static void
-build_relay(const char *name)
+build_relay(const char *name, const char *lost)
 {
-	const TkRelay *relay = tk_require_relay(name);
+	TkRelay    *relay = tk_require_relay(name);
 
+	relay->lost = lost;
 	require_supervisor();
 	if (relay->adopts)
 		tk_adopt_relay(relay);
@@ -526,7 +565,7 @@ tk_create_relay(PG_FUNCTION_ARGS)
 	define_relay(relay);
 	PG_TRY();
 	{
-		build_relay(name);
+		build_relay(name, relay->lost);
 	}
 	PG_CATCH();
 	{
@@ -536,6 +575,20 @@ tk_create_relay(PG_FUNCTION_ARGS)
 	tk_unlock_relay(TK_RELAY_CREATOR);
 	SPI_finish();
 	PG_RETURN_VOID();
+}
+
+/* The next survey drops the copies of the tables that new patterns don't match, also those of renamed ones. */
+static void
+leave_unmatched_tables(TkSource *source, TkRelay *relay)
+{
+	if (relay->publications == NULL)
+	{
+		(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.unpublish_unmatched()", TK_NO_ARGS);
+		return;
+	}
+	relay->kept = "{}";
+	(void) tk_relay_query("SELECT kafka.relay_mark_leaving($1::jsonb)", TK_ARGS(tk_read_all_facts(source, relay, "{}")));
+	(void) tk_relay_query("UPDATE kafka.relay SET first_xid = NULL", TK_NO_ARGS);
 }
 
 /* SQL: CALL kafka.alter_relay(relay name, source text, include text, exclude text, options jsonb) */
@@ -548,6 +601,7 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 	TkRelay    *relay;
 	TkSource   *source;
 	bool		has_new_patterns;
+	bool		has_new_publications;
 
 	take_over_from_supervisor();
 	relay = tk_require_relay(name);
@@ -556,10 +610,14 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 				 errmsg("argument \"source\" is needed, because the relay's subscription was dropped")));
 	change_options(relay, given);
+	has_new_publications = relay->publications != NULL &&
+		strcmp(relay->publications, tk_require_relay(name)->publications) != 0;
 	source = tk_connect_source(conninfo != NULL ? conninfo : relay->conninfo, relay->login, false, NULL);
 
 	/* The doubt is committed first, because nothing shows its cause once the publications are mended. */
-	if (!tk_bool_at(tk_ask_source(source, relay, "SELECT " TK_HAS_PUBLICATIONS, TK_NO_ARGS), 0, 0))
+	if (relay->publications != NULL)
+		tk_check_given_publications(source, relay);
+	else if (!tk_has_own_publications(source, relay))
 	{
 		(void) tk_relay_query("SELECT kafka.relay_doubt(NULL, 'the publications at the source were dropped or "
 							  "altered', has_lost => true)", TK_NO_ARGS);
@@ -576,11 +634,15 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 	has_new_patterns = tk_relay_query("UPDATE kafka.relay SET include = $1, exclude = $2 "
 									  "WHERE (include, exclude) IS DISTINCT FROM ($1, $2) RETURNING true",
 									  TK_ARGS(relay->include, relay->exclude)).nrows > 0;
-	tk_install_at_source(source, relay);
+	tk_prepare_source(source, relay);
 	if (has_new_patterns)
-		(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.unpublish_unmatched()", TK_NO_ARGS);
+		leave_unmatched_tables(source, relay);
+	if (has_new_publications)
+		(void) tk_relay_query("UPDATE kafka.relay SET first_xid = NULL", TK_NO_ARGS);
 	tk_close_source(source);
 	tk_relay_commit();
+	if (has_new_publications && OidIsValid(relay->subscription))
+		tk_stop_apply_worker(relay->subscription);
 	hand_over_to_supervisor();
 	SPI_finish();
 	PG_RETURN_VOID();
@@ -604,7 +666,13 @@ tk_relay_check_change(PG_FUNCTION_ARGS)
 	change_patterns(relay, get_text(fcinfo, 3), get_text(fcinfo, 4));
 	source = tk_connect_source(get_text(fcinfo, 2), relay->login, false, NULL);
 	tk_review_relay_patterns(source, relay, true, false);
-	(void) tk_check_installable(source, relay);
+	if (relay->publications != NULL)
+	{
+		tk_check_given_publications(source, relay);
+		tk_review_given_publications(source, relay);
+	}
+	else
+		(void) tk_check_installable(source, relay);
 	tk_close_source(source);
 	SPI_finish();
 	PG_RETURN_VOID();
@@ -707,6 +775,9 @@ tk_prepare_source_sql(PG_FUNCTION_ARGS)
 		relay->role = tk_required_name(fcinfo, 1, "role");
 	change_patterns(relay, get_text(fcinfo, 2), get_text(fcinfo, 3));
 	change_options(relay, get_options(fcinfo, 4));
+	if (relay->publications != NULL)
+		PG_RETURN_TEXT_P(cstring_to_text("-- A relay with the option \"publication\" needs no script.  "
+										 "Its role needs REPLICATION, and SELECT on its tables."));
 	PG_RETURN_TEXT_P(cstring_to_text(tk_make_source_script(relay, tk_make_subscribers_guard(relay))));
 }
 

@@ -34,7 +34,7 @@
 	"FROM pg_locks l LEFT JOIN pg_prepared_xacts p ON p.transaction = l.transactionid WHERE l.granted " \
 	"GROUP BY l.virtualtransaction HAVING bool_or(CASE " \
 	"WHEN l.database <> (SELECT oid FROM pg_database WHERE datname = current_database()) THEN false " \
-	"WHEN l.mode = 'RowExclusiveLock' THEN l.relation = 'kafka_relay_NAME.message'::regclass " \
+	"WHEN l.mode = 'RowExclusiveLock' THEN l.relation = to_regclass('kafka_relay_NAME' || '.message') " \
 	"WHEN l.mode = 'AccessExclusiveLock' AND l.locktype = 'relation' " \
 	"THEN " TK_IS_RELAYED("l.relation") " END) ORDER BY 1 LIMIT 1"
 

@@ -17,6 +17,9 @@
  * relay's row orders that removal and a return.  Afterwards the heir checks that its relay still has the claim.
  *
  * The former relay asks by the application_name of its connection.  That needs no right and no object at the source.
+ *
+ * With the option "publication" the claim is in Kafka (note_keeping.c).  The new relay then takes it only at the end of
+ * step 2, so it has nothing to return.  It just gives way if the former relay shows a sign of life.
  */
 #include "postgres.h"
 
@@ -24,6 +27,8 @@
 #include "base/failpoint.h"
 #include "base/process.h"
 #include "relay/claim.h"
+#include "relay/entry.h"
+#include "relay/note_keeping.h"
 #include "relay/rows.h"
 #include "relay/source.h"
 
@@ -40,14 +45,16 @@
 #define SIGN_OF_LIFE "transactional_kafka relay %.23s %d"
 #define SIGNS 3
 
-/* The third column has the signs of life that aren't among $1.  A dead connection keeps its sign, and then vanishes. */
-#define READ_CLAIM \
-	"SELECT relay, relay || ' ' || number, nullif(ARRAY(SELECT pid || application_name FROM pg_stat_activity " \
-	"WHERE datname = current_database() " \
-	"AND starts_with(application_name, 'transactional_kafka relay ' || left(relay::text, 23) || ' ') " \
-	"EXCEPT SELECT unnest($1::text[])), '{}') FROM kafka_relay_NAME.heartbeat"
+/* Returns the signs of life of a relay that aren't among $1.  A dead connection keeps its sign, and then vanishes. */
+#define LIST_NEW_SIGNS(id) \
+	"nullif(ARRAY(SELECT pid || application_name FROM pg_stat_activity WHERE datname = current_database() " \
+	"AND starts_with(application_name, 'transactional_kafka relay ' || left(" id "::text, 23) || ' ') " \
+	"EXCEPT SELECT unnest($1::text[])), '{}')"
+#define READ_CLAIM "SELECT relay, relay || ' ' || number, " LIST_NEW_SIGNS("relay") " FROM kafka_relay_NAME.heartbeat"
+#define READ_SIGNS "SELECT $2::text, $2::text, " LIST_NEW_SIGNS("$2")
 #define FIND_FORMER \
 	"SELECT adoption ->> 'former' FROM kafka.relay WHERE adoption ? 'former' AND NOT adoption ? 'streams'"
+#define FIND_RETURNED "SELECT FROM kafka.relay WHERE adoption ? 'returned'"
 
 #define ALIVE_HINT "Choose another name, or another source. To replace that relay, stop it, and repeat the call."
 
@@ -75,11 +82,23 @@ tk_make_sign_of_life(const TkRelay *relay)
 	return psprintf(SIGN_OF_LIFE, relay->id, sign);
 }
 
+/* Returns a row with the id of the relay that is taken for lost, a text that its heartbeats may change, and new signs. */
+static TkTextRows
+observe_former(TkSource *source, const TkRelay *relay, const char *known_signs)
+{
+	TkTextRows	lost;
+
+	if (relay->publications == NULL)
+		return tk_ask_source(source, relay, READ_CLAIM, TK_ARGS(known_signs));
+	lost = tk_relay_query("SELECT adoption #>> '{lost, head, id}' FROM kafka.relay", TK_NO_ARGS);
+	return tk_source_query(source, READ_SIGNS, TK_ARGS(known_signs, tk_text_at(lost, 0, 0)));
+}
+
 /* The caller commits the former id before it takes the claim, so that a failed call can return the claim too. */
 void
 tk_prove_relay_lost(TkSource *source, const TkRelay *relay)
 {
-	TkTextRows	first = tk_ask_source(source, relay, READ_CLAIM, TK_ARGS("{}"));
+	TkTextRows	first = observe_former(source, relay, "{}");
 	int64		deadline = tk_deadline_in(WATCH_MS);
 
 	do
@@ -88,7 +107,7 @@ tk_prove_relay_lost(TkSource *source, const TkRelay *relay)
 
 		tk_nap(2 * TK_TICK_MS);
 		tk_require_free_slot(source, relay);
-		last = tk_ask_source(source, relay, READ_CLAIM, TK_ARGS(tk_text_at(first, 0, 2)));
+		last = observe_former(source, relay, tk_text_at(first, 0, 2));
 		if (first.nrows == 0 || last.nrows == 0 || strcmp(tk_text_at(first, 0, 1), tk_text_at(last, 0, 1)) != 0 ||
 			tk_text_at(last, 0, 2) != NULL)
 			ereport(ERROR,
@@ -99,9 +118,17 @@ tk_prove_relay_lost(TkSource *source, const TkRelay *relay)
 	} while (tk_ms_until(deadline) > 0);
 
 	/* Other patterns change the publications, from which the former relay would get tables that it must not send. */
-	if (!tk_takes_other_settings())
-		(void) tk_relay_query("UPDATE kafka.relay SET adoption = adoption || jsonb_build_object('former', $1::text)",
-							  TK_ARGS(tk_text_at(first, 0, 0)));
+	if (relay->publications != NULL || !tk_takes_other_settings())
+		(void) tk_relay_query("UPDATE kafka.relay SET adoption = adoption || jsonb_build_object('former', $1::text, "
+							  "'signs', $2::text)", TK_ARGS(tk_text_at(first, 0, 0), tk_text_at(first, 0, 2)));
+}
+
+bool
+tk_has_lost_claim(TkSource *source, const TkRelay *relay)
+{
+	if (relay->publications == NULL)
+		return tk_belongs_to_other(source, relay);
+	return tk_relay_query(FIND_RETURNED, TK_NO_ARGS).nrows > 0 || tk_has_lost_claim_in_kafka(NULL);
 }
 
 /* An error closes the connection, and so ends the request too. */
@@ -124,19 +151,35 @@ tk_return_claim(TkSource *source, const TkRelay *relay)
 {
 	const char *former = tk_text_at(tk_relay_query(FIND_FORMER " FOR UPDATE", TK_NO_ARGS), 0, 0);
 
-	if (former != NULL &&
+	if (former != NULL && relay->publications == NULL &&
 		tk_ask_source(source, relay, "SELECT (kafka_relay_NAME.adopt($1)).confirmed FROM kafka_relay_NAME.heartbeat "
 					  "WHERE relay = $2", TK_ARGS(former, relay->id)).nrows > 0)
 		ereport(LOG,
 				(errmsg("relay \"%s\" has returned the slot to the relay that it has taken for lost", relay->name)));
 }
 
+/* The former relay may go on to send and to write notes, so this one must never use what it has adopted. */
+static void
+notice_return(TkSource *source, const TkRelay *relay)
+{
+	TkTextRows	watch = tk_relay_query("SELECT adoption ->> 'signs' FROM kafka.relay WHERE notes_place IS NULL",
+									   TK_NO_ARGS);
+
+	if (watch.nrows > 0 && tk_text_at(observe_former(source, relay, tk_text_at(watch, 0, 0)), 0, 2) != NULL)
+		(void) tk_relay_query("UPDATE kafka.relay SET adoption = adoption || '{\"returned\": true}'", TK_NO_ARGS);
+	if (tk_relay_query(FIND_RETURNED, TK_NO_ARGS).nrows > 0)
+		TK_SET_RELAY_STATE(is_replaced, true);
+}
+
 void
-tk_return_claim_if_asked(TkSource *source, const TkRelay *relay)
+tk_give_way_to_former(TkSource *source, const TkRelay *relay)
 {
 	const char *former = tk_text_at(tk_relay_query(FIND_FORMER, TK_NO_ARGS), 0, 0);
 
-	if (former != NULL && tk_source_query(source, "SELECT FROM pg_stat_activity WHERE datname = current_database() "
-										  "AND application_name = " REQUEST, TK_ARGS(former)).nrows > 0)
+	if (relay->publications != NULL)
+		notice_return(source, relay);
+	else if (former != NULL &&
+			 tk_source_query(source, "SELECT FROM pg_stat_activity WHERE datname = current_database() "
+							 "AND application_name = " REQUEST, TK_ARGS(former)).nrows > 0)
 		tk_return_claim(source, relay);
 }

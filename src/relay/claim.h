@@ -22,10 +22,13 @@ extern void tk_prove_relay_lost(TkSource *source, const TkRelay *relay);
 /* For a relay that was taken for lost: asks the new relay for the claim, and waits a moment for its answer. */
 extern void tk_ask_for_claim(TkSource *source, const TkRelay *relay, TkTick tick);
 
-/* For a relay amid its adoption: returns the claim if the relay that was taken for lost asks for it. */
-extern void tk_return_claim_if_asked(TkSource *source, const TkRelay *relay);
+/* Has another relay the claim?  Raises an error if the source, or Kafka, doesn't tell. */
+extern bool tk_has_lost_claim(TkSource *source, const TkRelay *relay);
 
-/* The same without being asked, before the relay is dropped. */
+/* For a relay amid its adoption: leaves the claim to the relay that was taken for lost, if that one is back. */
+extern void tk_give_way_to_former(TkSource *source, const TkRelay *relay);
+
+/* Returns the claim in any case, before the relay is dropped. */
 extern void tk_return_claim(TkSource *source, const TkRelay *relay);
 
 #endif							/* TK_RELAY_CLAIM_H */

@@ -496,6 +496,16 @@ tk_read_source_copy(TkSource *source, char *buffer, int size)
 	return filled;
 }
 
+const char *
+tk_name_source_cluster(TkSource *source)
+{
+	TkTextRows	system = tk_source_query(source, "IDENTIFY_SYSTEM", TK_NO_ARGS);
+	TkTextRows	database = tk_source_query(source, "SELECT oid FROM pg_database WHERE datname = current_database()",
+										   TK_NO_ARGS);
+
+	return psprintf("%s.%s", tk_text_at(system, 0, 0), tk_text_at(database, 0, 0));
+}
+
 XLogRecPtr
 tk_parse_lsn(const char *text)
 {

@@ -57,6 +57,9 @@ extern int	tk_read_source_copy(TkSource *source, char *buffer, int size);
  */
 extern XLogRecPtr tk_create_source_slot(TkSource *source, const char *name, bool temporary);
 
+/* On a replication connection: names the cluster and the database, in which the source's OIDs hold. */
+extern const char *tk_name_source_cluster(TkSource *source);
+
 extern XLogRecPtr tk_parse_lsn(const char *text);
 
 #endif							/* TK_RELAY_CONNECTION_H */

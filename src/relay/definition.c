@@ -57,11 +57,11 @@ tk_load_relay(void)
 	rows = tk_relay_query("SELECT r.name, r.id, r.include, r.exclude, r.created, s.oid, s.subconninfo, s.subenabled, "
 						  "EXISTS (SELECT FROM pg_subscription_rel "
 						  "WHERE srsubid = s.oid AND srrelid = to_regclass($1 || r.name || '.message')), "
-						  "$2::jsonb || coalesce(r.options, '{}') - 'login' - 'trust_table_owners', "
+						  "$2::jsonb || coalesce(r.options, '{}') - '{login, publication, trust_table_owners}'::text[], "
 						  "r.role, r.confirm = 'kafka', "
 						  "r.adoption ? 'streams', r.adoption ->> 'described', r.released <> 'null', "
 						  "r.options ->> 'login' = 'aws', " SHARED("r.old_defaults") ", "
-						  "r.options ? 'trust_table_owners' "
+						  "r.options ? 'trust_table_owners', r.options -> 'publication' "
 						  "FROM kafka.relay r LEFT JOIN pg_subscription s ON s.subname = $1 || r.name "
 						  "AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())",
 						  TK_ARGS(TK_RELAY_PREFIX, TK_RELAY_DEFAULT_OPTIONS));
@@ -86,6 +86,7 @@ tk_load_relay(void)
 	relay->login = tk_bool_at(rows, 0, 15) ? TK_LOGIN_AWS : TK_LOGIN_PASSWORD;
 	relay->old_defaults = tk_text_at(rows, 0, 16);
 	relay->trusts_owners = tk_bool_at(rows, 0, 17);
+	relay->publications = tk_text_at(rows, 0, 18);
 	return relay;
 }
 

@@ -22,7 +22,8 @@
 #define TK_HEARTBEAT_MS 2000
 
 /* The options are always in the form in which jsonb prints them. */
-#define tk_uses_event_triggers(relay) (strstr((relay)->options, "\"event_triggers\": true") != NULL)
+#define tk_uses_event_triggers(relay) \
+	((relay)->publications == NULL && strstr((relay)->options, "\"event_triggers\": true") != NULL)
 
 typedef struct TkRelay
 {
@@ -34,6 +35,7 @@ typedef struct TkRelay
 	const char *options;		/* those that the source knows too, as JSON with the defaults */
 	const char *old_defaults;	/* those among them that an earlier release has had as defaults */
 	const char *store;			/* that option as JSON, if a call has given it */
+	const char *publications;	/* the option "publication" as JSON; NULL: the relay has objects at its source */
 	const char *role;			/* with which it logs in at the source; NULL: that is the administrator */
 	bool		created;
 	bool		confirms_kafka;
@@ -43,6 +45,8 @@ typedef struct TkRelay
 	const char *given;			/* in create_relay(): the options of the call */
 	const char *inherited;		/* ... and all old defaults of the lost relay that the call doesn't name */
 	const char *allowed_publications;	/* ... and the option allow_publications as JSON, or NULL */
+	const char *lost;			/* ... and the relay that it has found in Kafka (note_keeping.h), or NULL */
+	const char *kept;			/* the OIDs of the tables that are wanted under any name; NULL: those with copies */
 	XLogRecPtr	backlog_end;
 	bool		is_released;	/* it has no stream while its source is upgraded */
 	Oid			subscription;	/* Invalid: somebody has dropped it */

@@ -50,7 +50,10 @@ typedef struct KnownDigests
 	char	   *digests;
 } KnownDigests;
 
-/* Returns the relay's patterns and options as JSON, in the form of the source's settings(). */
+/*
+ * Returns the relay's patterns and options as JSON, in the form of the source's settings().  Under the option
+ * "publication" no table gets a replica identity.  Of two equal keys the later one counts.
+ */
 static char *
 format_settings(const TkRelay *relay)
 {
@@ -63,12 +66,16 @@ format_settings(const TkRelay *relay)
 		appendStringInfoString(json, ", \"exclude\": ");
 		escape_json(json, relay->exclude);
 	}
-	appendStringInfo(json, ", %s", relay->options + strlen("{"));
+	appendStringInfo(json, ", %.*s", (int) strlen(relay->options) - 2, relay->options + strlen("{"));
+	if (relay->publications != NULL)
+		appendStringInfo(json, ", \"publication\": %s, \"set_replica_identity\": false", relay->publications);
+	appendStringInfoChar(json, '}');
 	return json->data;
 }
 
-char *
-tk_read_facts(TkSource *source, const TkRelay *relay, const char *tables, const char *types)
+/* relation: the Relation message for which the facts are read, or NULL */
+static char *
+read_facts(TkSource *source, const TkRelay *relay, const char *tables, const char *types, const char *relation)
 {
 	TkTextRows	rows = tk_query_catalog(source, "catalog_facts", tk_fill_in_prefix(relay, catalog_facts),
 										TK_ARGS(tables, types, format_settings(relay)));
@@ -78,14 +85,32 @@ tk_read_facts(TkSource *source, const TkRelay *relay, const char *tables, const 
 		appendStringInfo(facts, "%c\"%s\": %s", i == 0 ? '{' : ',', tk_text_at(rows, i, 0), tk_text_at(rows, i, 1));
 	appendStringInfoChar(facts, '}');
 	tk_free_text_rows(rows);
-	return facts->data;
+	if (relay->publications == NULL)
+		return facts->data;
+	return tk_text_at(tk_relay_query("SELECT kafka.relay_judge_publications($1::jsonb, $2::oid[], $3::jsonb)",
+									 TK_ARGS(facts->data, relay->kept, relation)), 0, 0);
+}
+
+char *
+tk_read_facts(TkSource *source, const TkRelay *relay, const char *tables, const char *types)
+{
+	return read_facts(source, relay, tables, types, NULL);
+}
+
+const char *
+tk_list_kept_tables(const TkRelay *relay)
+{
+	if (relay->publications == NULL || relay->kept != NULL)
+		return relay->kept;
+	return tk_text_at(tk_relay_query("SELECT kafka.relay_list_kept(NULL)", TK_NO_ARGS), 0, 0);
 }
 
 TkCatalogPart
 tk_read_versions(TkSource *source, const TkRelay *relay, const char *tables, const char *types)
 {
 	TkTextRows	rows = tk_query_catalog(source, "catalog_versions", tk_fill_in_prefix(relay, catalog_versions),
-										TK_ARGS(tables, types, format_settings(relay)));
+										TK_ARGS(tables, types, format_settings(relay),
+												tables == NULL ? tk_list_kept_tables(relay) : NULL));
 	TkCatalogPart versions = {tk_text_at(rows, 0, 0), tk_text_at(rows, 0, 1)};
 
 	return versions;
@@ -153,7 +178,7 @@ tk_describe_relation(TkSource *source, const TkRelay *relay, const char *relatio
 {
 	TkTextRows	oids = tk_relay_query(LIST_OIDS_OF_RELATION, TK_ARGS(relation));
 	const char *table = tk_text_at(oids, 0, 0);
-	const char *facts = tk_read_facts(source, relay, tk_text_at(oids, 0, 2), tk_text_at(oids, 0, 1));
+	const char *facts = read_facts(source, relay, tk_text_at(oids, 0, 2), tk_text_at(oids, 0, 1), relation);
 	TkTextRows	history = tk_query_catalog(source, "table_history", tk_fill_in_prefix(relay, table_history),
 										   TK_ARGS(table));
 

@@ -41,4 +41,7 @@ extern const char *tk_describe_relation(TkSource *source, const TkRelay *relay, 
 /* Before a Relation message with a new name: lets pipelines hide the names that other tables have got meanwhile. */
 extern void tk_foresee_names(TkSource *source, const TkRelay *relay, const char *relation);
 
+/* Returns the OIDs of the tables that are wanted under any name.  NULL: the relay's own publications tell. */
+extern const char *tk_list_kept_tables(const TkRelay *relay);
+
 #endif							/* TK_RELAY_DESCRIPTIONS_H */

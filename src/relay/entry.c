@@ -150,7 +150,7 @@ tk_forget_stream_state(void)
 			.state = "starting",.cause = TK_BECAUSE_RELAY_STARTING
 		};
 		entry->state.survey = entry->state.yield = true;
-		entry->state.is_replaced = false;
+		entry->state.is_replaced = entry->state.has_claim = false;
 		tk_unlock_relay_entry();
 	}
 }

@@ -11,6 +11,7 @@
 
 #include "access/xlogdefs.h"
 #include "datatype/timestamp.h"
+#include "miscadmin.h"
 #include "storage/condition_variable.h"
 #include "storage/latch.h"
 
@@ -100,7 +101,8 @@ typedef struct TkRelayState
 	int64		wal_limit;		/* the bytes that the source lets a slot retain; 0: no limit is known */
 	bool		relies_on_disk; /* in spite of "confirm": "kafka", the slot has passed in_kafka */
 	int64		awaits_standbys_us; /* since when the slot waits for the relay's standbys; 0: it doesn't */
-	bool		is_replaced;	/* the objects at the source belong to another relay */
+	bool		is_replaced;	/* another relay has the claim (claim.c) */
+	bool		has_claim;		/* Kafka has confirmed the claim since the stream has begun (handover.c) */
 } TkRelayState;
 
 typedef struct TkAppliedIds

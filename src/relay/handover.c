@@ -2,7 +2,7 @@
  * handover.c
  *	  The supervisor's work for the case that this relay is lost and replaced, and for the end of such a replacement.
  *
- * A new relay would have only Kafka, the source's slot, and the "notes" that this file keeps up to date at the source:
+ * A new relay would have only Kafka, the source's slot, and the "notes" that this file keeps up to date:
  * the pipelines with their masks, warnings and unfinished work ("A lost relay" in README).  So with "confirm": "kafka"
  * the slot may pass a change only when Kafka or the notes have all that follows from it.  For that a position of the
  * source goes through two "rounds", each of which lasts until every pipeline has committed a later checkpoint:
@@ -19,14 +19,19 @@
  */
 #include "postgres.h"
 
+#include "common/hashfn.h"
+#include "replication/worker_internal.h"
 #include "utils/builtins.h"
 
 #include "base/clock.h"
 #include "base/failpoint.h"
 #include "base/pg_compat.h"
+#include "base/process.h"
 #include "base/subtransaction.h"
 #include "relay/entry.h"
 #include "relay/handover.h"
+#include "relay/note_keeping.h"
+#include "relay/restored.h"
 #include "relay/source.h"
 #include "relay/watch.h"
 #include "slots/wal_reader.h"
@@ -37,6 +42,12 @@
 
 /* If the slot is held back for this long, kafka.relays shows the reason. */
 #define LATE_MS (TK_PAUSE(10000) + 3 * TK_HEARTBEAT_MS)
+
+/* Kafka is asked for the notes at least this often, because somebody may delete their topic. */
+#define CHECK_MS TK_PAUSE(300000)
+
+/* After Kafka has failed, the supervisor does its other work for this time. */
+#define FAILURE_MS TK_PAUSE(10000)
 
 /* Round 1 waits at most this long for wanted keys. */
 #define WANTED_MS TK_PAUSE(120000)
@@ -50,6 +61,10 @@
 	"WHERE c.pipeline_id = p.pipeline_id AND state = 'committed' AND end_lsn >= $1::pg_lsn) ORDER BY 1"
 
 static char stamp[40];			/* kafka.relay_stamp_notes() when the notes were last written */
+static uint64 digest;			/* of these notes */
+static int64 check_us;			/* when they are compared with Kafka's, even if they are the same */
+static int64 retry_us;			/* Kafka has failed, and isn't asked before this time */
+static char failure[512];
 static int64 due_us;
 static TkAppliedPosition in_round[2];
 static int64 late_us;
@@ -67,7 +82,8 @@ tk_begin_handover(void)
 	if (stored_reliance)
 		TK_SET_RELAY_STATE(relies_on_disk, true);
 	stamp[0] = '\0';
-	due_us = 0;
+	digest = 0;
+	due_us = check_us = retry_us = 0;
 	late_us = tk_deadline_in(LATE_MS);
 }
 
@@ -97,22 +113,91 @@ find_applied(const TkRelay *relay)
 									 TK_ARGS(psprintf("%u", relay->subscription))), 0, 0);
 }
 
-/* Writes the notes to the source, unless they are unchanged. */
+/*
+ * Must Kafka be asked, even if the notes are the same?  Its answer also confirms the claim, which a new stream needs
+ * before it moves the slot, and a pipeline before it sends.
+ */
+static bool
+needs_check(const TkRelay *relay)
+{
+	TkRelayState state;
+
+	(void) tk_read_relay_state(&state);
+	return relay->publications != NULL &&
+		(!state.has_claim || state.notes_wanted_us > state.noted_us || tk_now_us() >= check_us);
+}
+
+/* Acts on what the source or Kafka has said of the claim.  A replaced relay must leave the slot to its successor. */
+static void
+note_claim(const TkRelay *relay, bool has_claim)
+{
+	if (!has_claim && relay->publications != NULL)
+	{
+		TK_SET_RELAY_STATE(is_replaced, true);
+		tk_stop_apply_worker(relay->subscription);
+		tk_send_heartbeat();
+	}
+	if (!has_claim)
+		tk_raise_replaced(relay);
+	TK_SET_RELAY_STATE(has_claim, true);
+	check_us = tk_deadline_in(CHECK_MS);
+}
+
+/* Writes the notes, unless they are unchanged. */
 static bool
 write_notes(void *arg)
 {
 	const TkRelay *relay = (const TkRelay *) arg;
 	const char *present = tk_text_at(tk_relay_query("SELECT kafka.relay_stamp_notes()", TK_NO_ARGS), 0, 0);
+	bool		is_due = needs_check(relay);
 	const char *notes;
+	uint64		hash;
 
-	if (strcmp(present, stamp) == 0)
+	if (strcmp(present, stamp) == 0 && !is_due)
 		return true;
 	notes = tk_text_at(tk_relay_query("SELECT json_agg(n) FROM kafka.relay_list_notes() n", TK_NO_ARGS), 0, 0);
-	if (!tk_bool_at(tk_ask_source(tk_control, relay, "SELECT kafka_relay_NAME.keep_notes($1, $2)",
-								  TK_ARGS(relay->id, notes)), 0, 0))
-		tk_raise_replaced(relay);
+	hash = hash_bytes_extended((const unsigned char *) notes, (int) strlen(notes), 0);
+	if (hash != digest || is_due || relay->publications == NULL)
+	{
+		/* A write that fails may have been committed all the same. */
+		stamp[0] = '\0';
+		digest = 0;
+		note_claim(relay, tk_keep_notes(tk_control, relay, notes, NULL, tk_keep_watch));
+	}
 	strlcpy(stamp, present, sizeof(stamp));
+	digest = hash;
 	return true;
+}
+
+/* Amid an adoption the lost relay's notes stay.  They only become this relay's, if an heir is about to fence. */
+static bool
+take_notes_over(void *relay)
+{
+	note_claim(relay, tk_keep_notes(tk_control, relay, NULL, NULL, tk_keep_watch));
+	return true;
+}
+
+/* A relay that may have been restored writes no notes.  But it may also be one that was replaced. */
+static bool
+check_claim(void *relay)
+{
+	note_claim(relay, !tk_has_lost_claim_in_kafka(tk_keep_watch));
+	return true;
+}
+
+/* Returns why one of the last three functions has failed, or NULL. */
+static const ErrorData *
+try_notes(bool (*write) (void *relay), const TkRelay *relay)
+{
+	static ErrorData earlier = {.message = failure};
+	const ErrorData *error = tk_now_us() < retry_us ? &earlier : tk_try_subtransaction(write, (void *) relay);
+
+	if (error != NULL && error != &earlier && relay->publications != NULL)
+	{
+		tk_copy_text(failure, sizeof(failure), error->message);
+		retry_us = tk_deadline_in(FAILURE_MS);
+	}
+	return error;
 }
 
 /*
@@ -151,7 +236,7 @@ pass_round(const TkRelay *relay, bool relies_on_disk)
 	const char *late = !relay->confirms_kafka ? NULL :
 	tk_text_at(tk_relay_query(FIND_LATE_PIPELINE, TK_ARGS(psprintf(TK_LSN, LSN_FORMAT_ARGS(in_round[0].own)))), 0, 0);
 	bool		goes_on = relay->confirms_kafka && late == NULL && awaits_keys();
-	const ErrorData *error = tk_try_subtransaction(write_notes, (void *) relay);
+	const ErrorData *error = try_notes(write_notes, relay);
 
 	due_us = tk_now_us() + Max(NOTES_SHARE * (tk_cpu_us() - cpu_us), NOTES_MS * 1000);
 	if (error == NULL)
@@ -171,13 +256,22 @@ pass_round(const TkRelay *relay, bool relies_on_disk)
 		in_round[0].own = tk_wal_end();
 	}
 	else if (began_us > late_us && error != NULL)
-		tk_show_held_slot(psprintf("it can't keep its notes for a successor at the source: %s", error->message),
+		tk_show_held_slot(psprintf("it can't keep its notes for a successor: %s", error->message),
 						  TK_BECAUSE(NOTES_FAIL,.hint = error->hint));
 	else if (late != NULL && relies_on_disk)
 		tk_show_held_slot(psprintf("pipeline \"%s\" is behind", late), TK_BECAUSE(PIPELINE_BEHIND));
 	else if (began_us > late_us)
 		tk_show_held_slot(psprintf("the source keeps its WAL until pipeline \"%s\" has committed it in Kafka", late),
 						  TK_BECAUSE(PIPELINE_HOLDS_WAL));
+}
+
+/* The supervisor's copy of the state may be older than its last look for the former relay (claim.c). */
+static bool
+is_replaced(void)
+{
+	TkRelayState state;
+
+	return tk_read_relay_state(&state) && state.is_replaced;
 }
 
 /*
@@ -189,9 +283,15 @@ tk_tend_handover(const TkRelay *relay, const TkRelayState *state)
 {
 	TkTextRows	wait = {0};
 
+	if (tk_may_be_restored(tk_control, relay))
+	{
+		if (relay->publications != NULL && !state->has_claim && !state->is_replaced)
+			(void) try_notes(check_claim, relay);
+		return;
+	}
 	if (state->relies_on_disk != stored_reliance)
 		store_reliance(relay, state->relies_on_disk);
-	if (!tk_has_source_objects())
+	if (!tk_has_source_objects() || is_replaced())
 		return;
 	if (relay->adopts)
 		wait = tk_relay_query("SELECT * FROM kafka.relay_tend_adoption($1::pg_lsn) WHERE reason IS NOT NULL",
@@ -199,8 +299,14 @@ tk_tend_handover(const TkRelay *relay, const TkRelayState *state)
 	if (wait.nrows > 0)
 	{
 		tk_show_held_slot(tk_text_at(wait, 0, 0), TK_BECAUSE(AWAITS_PIPELINES, tk_text_at(wait, 0, 1)));
-		if (state->notes_wanted_us > state->noted_us)
-			tk_send_heartbeat();	/* tells whether another relay has adopted the slot */
+		if (state->notes_wanted_us <= state->noted_us)
+			return;
+
+		/* Either step tells whether another relay has adopted the slot. */
+		if (relay->publications == NULL)
+			tk_send_heartbeat();
+		else if (try_notes(take_notes_over, relay) != NULL)
+			return;
 		TK_SET_RELAY_STATE(noted_us, state->notes_wanted_us);
 	}
 	else if (tk_now_us() >= due_us || state->notes_wanted_us > state->noted_us)

@@ -12,6 +12,8 @@
 #include "base/subtransaction.h"
 #include "check/pattern_review.h"
 #include "relay/claim.h"
+#include "relay/given_publications.h"
+#include "relay/note_keeping.h"
 #include "relay/readiness.h"
 #include "relay/releases.h"
 #include "relay/source.h"
@@ -19,6 +21,7 @@
 
 PG_FUNCTION_INFO_V1(tk_relay_finds_lost);
 PG_FUNCTION_INFO_V1(tk_relay_list_source);
+PG_FUNCTION_INFO_V1(tk_relay_list_lost_in_kafka);
 
 /* The names as patterns see them */
 #define LIST_NAMES(condition) \
@@ -26,17 +29,27 @@ PG_FUNCTION_INFO_V1(tk_relay_list_source);
 #define LIST_SOURCE(notes, settings) \
 	"SELECT jsonb_build_object('tables', " LIST_NAMES("NOT relispartition") ", " \
 	"'partitions', " LIST_NAMES("relispartition") ", 'notes', " notes ", 'settings', " settings ")"
-#define LIST_NOTES(kinds) \
+#define LIST_NOTES_OF(bodies, kinds) \
 	"ARRAY(SELECT body -> 'note' || jsonb_build_object('seen_as', (" TK_SELECT_TABLE_NAMES " AND c.oid = " \
-	"coalesce(pg_partition_root(id), id))) FROM kafka_relay_NAME.message, CAST(body #>> '{note, oid}' AS oid) id " \
+	"coalesce(pg_partition_root(id), id))) FROM " bodies ", CAST(body #>> '{note, oid}' AS oid) id " \
 	"WHERE NOT body ? 'until' AND body #>> '{note, is}' IN (" kinds "))"
+#define LIST_NOTES(kinds) LIST_NOTES_OF("kafka_relay_NAME.message", kinds)
+#define LOST_KINDS "'relay', 'released', 'pipeline', 'table'"
 #define LIST_LOST(settings) \
-	LIST_SOURCE(LIST_NOTES("'relay', 'released', 'pipeline', 'table'"), settings) \
+	LIST_SOURCE(LIST_NOTES(LOST_KINDS), settings) \
 	" || jsonb_build_object('relay', (SELECT to_jsonb(h) -> 'relay' FROM kafka_relay_NAME.heartbeat h))"
 #define FIND_LOST_NOTE \
 	"SELECT body -> 'note' FROM kafka_relay_NAME.message WHERE NOT body ? 'until' AND body #>> '{note, is}' = 'relay'"
+#define FIND_LOST_NOTE_IN_KAFKA \
+	"SELECT jsonb_path_query($1::jsonb, '$.notes[*] ? (!exists (@.until)).note ? (@.\"is\" == \"relay\")')"
 
-/* Each row is something that the source lacks, with its remedy. */
+/* The result of kafka.relay_list_lost_in_kafka(), for the lost relay $1 and the slot's name $2 */
+#define LIST_LOST_IN_KAFKA \
+	"SELECT jsonb_build_object('relay', $1::jsonb #> '{head, id}', 'settings', $1::jsonb #> '{head, settings}', " \
+	"'has_slot', EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $2 AND database = current_database()), " \
+	"'notes', " LIST_NOTES_OF("jsonb_array_elements($1::jsonb -> 'notes') n (body)", LOST_KINDS) ")"
+
+/* Each row is something that the source lacks, with its remedy.  $1: the relay needs objects there. */
 #define FIND_LACKS \
 	"SELECT reason, hint FROM (SELECT current_setting('max_replication_slots')::int, " \
 	"(SELECT count(*) FROM pg_replication_slots WHERE slot_name <> 'kafka_relay_NAME'), " \
@@ -55,7 +68,8 @@ PG_FUNCTION_INFO_V1(tk_relay_list_source);
 	"format('Set max_replication_slots = %s, and restart the source.', used_slots + 2)), " \
 	"(senders < used_senders + 2, 'It has fewer than two free WAL senders.', " \
 	"format('Set max_wal_senders = %s, and restart the source.', used_senders + 2)), " \
-	"(NOT has_database_privilege(current_database(), 'CREATE') AND to_regnamespace('kafka_relay_NAME') IS NULL, " \
+	"($1::boolean AND NOT has_database_privilege(current_database(), 'CREATE') " \
+	"AND to_regnamespace('kafka_relay_NAME') IS NULL, " \
 	"format('Role %I may not create schemas and publications.', current_user), " \
 	"format('If that role is the administrator, run GRANT CREATE ON DATABASE %I TO %I.', current_database(), " \
 	"current_user))" \
@@ -143,12 +157,16 @@ has_claimed_objects(TkSource *source, const TkRelay *relay)
 }
 
 /* The second and third arguments of the call are a connection string and a value of the option "login". */
+static TkLogin
+get_login(FunctionCallInfo fcinfo)
+{
+	return strcmp(text_to_cstring(PG_GETARG_TEXT_PP(2)), "aws") == 0 ? TK_LOGIN_AWS : TK_LOGIN_PASSWORD;
+}
+
 static TkSource *
 connect_as_given(FunctionCallInfo fcinfo)
 {
-	TkLogin		login = strcmp(text_to_cstring(PG_GETARG_TEXT_PP(2)), "aws") == 0 ? TK_LOGIN_AWS : TK_LOGIN_PASSWORD;
-
-	return tk_connect_source(text_to_cstring(PG_GETARG_TEXT_PP(1)), login, false, NULL);
+	return tk_connect_source(text_to_cstring(PG_GETARG_TEXT_PP(1)), get_login(fcinfo), false, NULL);
 }
 
 /* SQL: kafka.relay_finds_lost(relay name, source text, login text) returns boolean */
@@ -203,11 +221,38 @@ tk_relay_list_source(PG_FUNCTION_ARGS)
 	return listing;
 }
 
+/*
+ * SQL: kafka.relay_list_lost_in_kafka(relay name, source text, login text, with_notes boolean) returns jsonb
+ *
+ * Returns "has_slot", and with "with_notes" the "relay", "notes" and "settings" that the last function returns.
+ */
+Datum
+tk_relay_list_lost_in_kafka(PG_FUNCTION_ARGS)
+{
+	const TkRelay *relay;
+	const char *lost = NULL;
+	TkSource   *source;
+	TkTextRows	found;
+	Datum		listing;
+
+	SPI_connect();
+	relay = tk_make_relay(NameStr(*PG_GETARG_NAME(0)));
+	source = connect_as_given(fcinfo);
+	if (PG_GETARG_BOOL(3))
+		lost = tk_find_lost_in_kafka(relay->name, text_to_cstring(PG_GETARG_TEXT_PP(1)), get_login(fcinfo));
+	found = tk_source_query(source, LIST_LOST_IN_KAFKA, TK_ARGS(lost, relay->prefix));
+	listing = SPI_datumTransfer(DirectFunctionCall1(jsonb_in, CStringGetDatum(tk_text_at(found, 0, 0))), false, -1);
+	tk_close_source(source);
+	SPI_finish();
+	return listing;
+}
+
 /* Returns the lost relay's note.  If it has left none, the source's settings tell its options. */
 static const char *
 describe_lost_relay(TkSource *source, const TkRelay *relay)
 {
-	const char *note = tk_text_at(tk_ask_source(source, relay, FIND_LOST_NOTE, TK_NO_ARGS), 0, 0);
+	const char *note = tk_text_at(relay->lost == NULL ? tk_ask_source(source, relay, FIND_LOST_NOTE, TK_NO_ARGS) :
+								  tk_relay_query(FIND_LOST_NOTE_IN_KAFKA, TK_ARGS(relay->lost)), 0, 0);
 
 	if (note != NULL)
 		return note;
@@ -227,12 +272,10 @@ inherit_old_defaults(TkSource *source, TkRelay *relay)
 	tk_keep_old_defaults(relay, relay->inherited);
 }
 
-/* Has a relay claimed the objects at the source?  Raises an error if that relay can't be adopted. */
-static bool
-has_lost_relay(TkSource *source, TkRelay *relay)
+/* Raises an error unless the relay can take the place of a lost one. */
+static void
+check_adoption(TkSource *source, TkRelay *relay)
 {
-	if (!has_claimed_objects(source, relay))
-		return false;
 	tk_require_free_slot(source, relay);
 	if (tk_relay_query("SELECT FROM kafka.pipeline", TK_NO_ARGS).nrows > 0)
 		ereport(ERROR,
@@ -240,9 +283,49 @@ has_lost_relay(TkSource *source, TkRelay *relay)
 				 errmsg("cannot adopt relay \"%s\", because this database has pipelines", relay->name),
 				 errhint("Create the relay in an empty database, and its pipelines afterwards.")));
 	inherit_old_defaults(source, relay);
-	if (!tk_takes_other_settings())
-		tk_require_same_settings(source, relay);
-	return true;
+	tk_require_same_settings(source, relay);
+}
+
+/*
+ * The same as check_name_is_free() for a relay with the option "publication".  Without notes nothing tells what the
+ * relay of an existing slot has hidden, so that slot is not adopted.
+ */
+static void
+check_name_in_kafka(TkSource *source, TkRelay *relay)
+{
+	TkTextRows	slot = tk_source_query(source, "SELECT database = current_database() FROM pg_replication_slots "
+									   "WHERE slot_name = $1", TK_ARGS(relay->prefix));
+
+	if (tk_read_source_version(source, relay) != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("the source has the objects of a relay \"%s\" without the option \"publication\"", relay->name),
+				 errhint("Choose another name, or leave that option out. If no relay needs these objects, run this at "
+						 "the source: %s", tk_propose_removal(tk_make_relay(relay->name)))));
+	if (slot.nrows > 0 && !tk_bool_at(slot, 0, 0))
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("another database of the source has a relay \"%s\"", relay->name),
+				 errhint("Choose another name.")));
+	tk_require_free_slot(source, relay);
+	relay->lost = tk_find_lost_in_kafka(relay->name, relay->conninfo, relay->login);
+	if (relay->lost == NULL && slot.nrows > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("the source already has the slot of a relay \"%s\", but Kafka has no notes of it", relay->name),
+				 errdetail("Without these notes a new relay could send what that one has hidden."),
+				 errhint("To replace that relay, first let a superuser create the foreign server and the user mapping for "
+						 "its Kafka cluster. To give up the changes that the slot has, run this at the source: %s",
+						 tk_propose_removal(relay))));
+	if (relay->lost != NULL && !relay->adopts)
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("Kafka has the notes of a relay \"%s\"", relay->name),
+				 errhint("If that relay is lost, leave \"adopt\": false out of the options, and this one goes on from "
+						 "its slot. Otherwise choose another name.")));
+	relay->adopts = relay->lost != NULL;
+	if (relay->adopts)
+		check_adoption(source, relay);
 }
 
 /* Returns whether the source has objects for this relay: from the administrator's script, or those of a lost relay. */
@@ -255,7 +338,9 @@ check_name_is_free(TkSource *source, TkRelay *relay)
 	TkTextRows	found = tk_ask_source(source, relay, is_prepared ? FIND_NAMESAKES("kafka_relay_NAME.heartbeat") :
 									  FIND_NAMESAKES("pg_namespace WHERE nspname = 'kafka_relay_NAME'"), TK_NO_ARGS);
 
-	relay->adopts = may_adopt && has_lost_relay(source, relay);
+	relay->adopts = may_adopt && has_claimed_objects(source, relay);
+	if (relay->adopts)
+		check_adoption(source, relay);
 	if (found.nrows > 0 && !relay->adopts)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
@@ -354,23 +439,39 @@ tk_review_relay_patterns(TkSource *source, const TkRelay *relay, bool has_includ
 	tk_raise_pattern_rows(&report, "relay", relay->name);
 }
 
+/* Returns whether the source has objects for this relay, and so needs no trial of the rights to create them. */
+static bool
+check_objects(TkSource *source, TkRelay *relay, const char *limited_role)
+{
+	bool		is_prepared = check_name_is_free(source, relay);
+
+	if (is_prepared && limited_role != NULL)
+		tk_require_prepared_source(source, relay, limited_role);
+	if (!relay->adopts)
+		tk_check_other_subscribers(source, relay);
+	return is_prepared;
+}
+
 void
 tk_check_source(TkRelay *relay)
 {
 	Trial		trial = {relay, tk_connect_source(relay->conninfo, relay->login, false, NULL), NIL};
-	TkTextRows	lacks = tk_ask_source(trial.source, relay, FIND_LACKS, TK_NO_ARGS);
+	bool		needs_objects = relay->publications == NULL;
+	TkTextRows	lacks = tk_ask_source(trial.source, relay, FIND_LACKS, TK_ARGS(needs_objects ? "true" : "false"));
 	const char *user = tk_text_at(tk_source_query(trial.source, "SELECT current_user", TK_NO_ARGS), 0, 0);
 	const char *role = quote_identifier(user);
-	bool		is_limited = tk_find_limited_role(trial.source, relay) != NULL;
-	bool		is_prepared = check_name_is_free(trial.source, relay);
+	bool		is_limited = needs_objects && tk_find_limited_role(trial.source, relay) != NULL;
+	bool		is_prepared = !needs_objects || check_objects(trial.source, relay, is_limited ? user : NULL);
 	StringInfo	reasons = makeStringInfo();
 	StringInfo	hints = makeStringInfo();
 	const ErrorData *error;
 
-	if (is_prepared && is_limited)
-		tk_require_prepared_source(trial.source, relay, user);
-	if (!relay->adopts)
-		tk_check_other_subscribers(trial.source, relay);
+	if (!needs_objects)
+	{
+		tk_check_given_publications(trial.source, relay);
+		check_name_in_kafka(trial.source, relay);
+		tk_review_given_publications(trial.source, relay);
+	}
 	tk_review_relay_patterns(trial.source, relay, true, true);
 	if (lacks.nrows == 0)
 		warn_of_risks(trial.source, relay);

@@ -63,8 +63,6 @@
 	"SELECT FROM pg_proc WHERE oid = to_regproc('kafka_relay_NAME.claim') AND prosecdef " \
 	"AND has_function_privilege(oid, 'EXECUTE')"
 
-#define SETTINGS "jsonb_build_object('include', $1::text, 'exclude', nullif($2, '')) || $3::jsonb"
-
 /*
  * The source's settings as claim() puts them in force.  The administrator's script may know neither of the relay's old
  * defaults, which are $4, nor of a takeover, which turns the default of set_replica_identity off.
@@ -74,6 +72,8 @@
 	"THEN jsonb_build_object(k, false) ELSE '{}' END " \
 	"FROM kafka_relay_NAME.settings() s, CAST('set_replica_identity' AS text) k)"
 #define SETTINGS_OF(relay) TK_ARGS((relay)->include, (relay)->exclude, (relay)->options, (relay)->old_defaults)
+
+#define SHOW_PATTERNS "format('include => %L, exclude => %L', s ->> 'include', s ->> 'exclude')"
 
 #define SCRIPT_HEAD \
 	"-- Prepares a source for the relay \"%s\" of transactional_kafka.  Run it in the source's database, as the\n" \
@@ -148,6 +148,8 @@ tk_ask_for_publishing(TkSource *source, const TkRelay *relay, TkTextRows tables)
 char *
 tk_propose_removal(const TkRelay *relay)
 {
+	if (relay->publications != NULL)
+		return tk_fill_in_prefix(relay, DROP_SLOT ";");
 	return tk_fill_in_prefix(relay, DROP_SLOT "; " TK_DROP_TRIGGERS "; " DROP_REST ";");
 }
 
@@ -157,12 +159,25 @@ tk_propose_release(const TkRelay *relay)
 	return tk_fill_in_prefix(relay, DROP_SLOT "; " RELEASE("") ";");
 }
 
+bool
+tk_has_own_publications(TkSource *source, const TkRelay *relay)
+{
+	return tk_bool_at(tk_ask_source(source, relay, "SELECT " TK_HAS_PUBLICATIONS, TK_NO_ARGS), 0, 0);
+}
+
 List *
 tk_list_source_publications(const TkRelay *relay)
 {
-	List	   *names;
+	List	   *names = NIL;
+	TkTextRows	given = {0};
 
-	(void) SplitIdentifierString(tk_fill_in_prefix(relay, PUBLICATIONS), ',', &names);
+	if (relay->publications != NULL)
+		given = tk_relay_query("SELECT DISTINCT jsonb_array_elements_text('[]' || $1::jsonb)",
+							   TK_ARGS(relay->publications));
+	else
+		(void) SplitIdentifierString(tk_fill_in_prefix(relay, PUBLICATIONS), ',', &names);
+	for (int i = 0; i < given.nrows; i++)
+		names = lappend(names, tk_text_at(given, i, 0));
 	return names;
 }
 
@@ -259,7 +274,7 @@ tk_require_prepared_source(TkSource *source, const TkRelay *relay, const char *r
 	tk_ask_source(source, relay, IS_PREPARED, TK_NO_ARGS).nrows > 0 &&
 	!tk_is_outdated_source(tk_read_source_version(source, relay));
 
-	if (!is_prepared || tk_ask_source(source, relay, "SELECT WHERE " SOURCE_SETTINGS " = " SETTINGS,
+	if (!is_prepared || tk_ask_source(source, relay, "SELECT WHERE " SOURCE_SETTINGS " = " TK_SETTINGS,
 									  SETTINGS_OF(relay)).nrows == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
@@ -280,6 +295,11 @@ compare_versions(TkSource *source, const TkRelay *relay)
 void
 tk_raise_replaced(const TkRelay *relay)
 {
+	if (relay->publications != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("another relay \"%s\" has the slot", relay->name),
+				 tk_errcause(relay->name, TK_BECAUSE(SLOT_ADOPTED))));
 	ereport(ERROR,
 			(errcode(ERRCODE_DUPLICATE_OBJECT),
 			 errmsg("schema \"%s\" at the source does not belong to this relay", relay->prefix),
@@ -288,16 +308,25 @@ tk_raise_replaced(const TkRelay *relay)
 					 "source: DELETE FROM %s.heartbeat;", relay->prefix)));
 }
 
-/* Other patterns would send tables that the lost relay has left out, or lose changes that the slot has. */
+/*
+ * Other patterns would send tables that the lost relay has left out, or lose changes that the slot has.  Another
+ * publication may be younger than these changes, so not even a container's review allows that.
+ */
 void
 tk_require_same_settings(TkSource *source, const TkRelay *relay)
 {
 	TkTextRows	other = {0};
 
-	if (tk_has_source_settings(tk_read_source_version(source, relay)))
-		other = tk_ask_source(source, relay, "SELECT format('include => %L, exclude => %L', s ->> 'include', "
-							  "s ->> 'exclude'), s - 'include' - 'exclude' FROM " SOURCE_SETTINGS " o (s) "
-							  "WHERE s <> " SETTINGS, SETTINGS_OF(relay));
+	if (relay->lost != NULL)
+		other = tk_relay_query("SELECT " SHOW_PATTERNS ", s - 'include' - 'exclude' || jsonb_build_object('publication', p) "
+							   "FROM jsonb_to_record($4::jsonb -> 'head') h (settings jsonb, publication jsonb), "
+							   "LATERAL (SELECT settings, publication) o (s, p) "
+							   "WHERE s <> " TK_SETTINGS " AND NOT $6::boolean OR '[]' || p <> '[]' || $5::jsonb",
+							   TK_ARGS(relay->include, relay->exclude, relay->options, relay->lost, relay->publications,
+									   tk_takes_other_settings() ? "true" : "false"));
+	else if (!tk_takes_other_settings() && tk_has_source_settings(tk_read_source_version(source, relay)))
+		other = tk_ask_source(source, relay, "SELECT " SHOW_PATTERNS ", s - 'include' - 'exclude' FROM " SOURCE_SETTINGS " o (s) "
+							  "WHERE s <> " TK_SETTINGS, SETTINGS_OF(relay));
 	if (other.nrows > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
@@ -324,7 +353,7 @@ check_installation(TkSource *source, const TkRelay *relay)
 static char *
 make_script(const TkRelay *relay, const char *role, const char *calls)
 {
-	TkTextRows	settings = tk_relay_query("SELECT jsonb_pretty(" SETTINGS " || "
+	TkTextRows	settings = tk_relay_query("SELECT jsonb_pretty(" TK_SETTINGS " || "
 										  "jsonb_build_object('version', $4, 'role', $5))",
 										  TK_ARGS(relay->include, relay->exclude, relay->options, TK_VERSION,
 												  role));

@@ -58,6 +58,9 @@
 	"WHERE evtname = 'kafka_relay_NAME_ddl' AND (SELECT pronamespace FROM pg_proc WHERE oid = evtfoid) = n.oid), " \
 	"nspowner::regrole FROM pg_namespace n WHERE nspname = 'kafka_relay_NAME'"
 
+/* The relay's patterns and options as JSON, from "include", "exclude" and "options" in $1 to $3 */
+#define TK_SETTINGS "jsonb_build_object('include', $1::text, 'exclude', nullif($2, '')) || $3::jsonb"
+
 /* Replaces kafka_relay_NAME by the relay's prefix. */
 extern char *tk_fill_in_prefix(const TkRelay *relay, const char *sql);
 
@@ -71,7 +74,10 @@ extern TkTextRows tk_ask_source(TkSource *source, const TkRelay *relay, const ch
  */
 extern void tk_ask_for_publishing(TkSource *source, const TkRelay *relay, TkTextRows tables);
 
-/* Returns the names (char *) of the relay's publications at the source. */
+/* Do the relay's own publications exist, and publish what they must? */
+extern bool tk_has_own_publications(TkSource *source, const TkRelay *relay);
+
+/* Returns the names (char *) of the publications that the relay reads: the user's, or else its own. */
 extern List *tk_list_source_publications(const TkRelay *relay);
 
 /* The oldest objects with which the library works.  It takes today's functions and their arguments for granted. */
@@ -112,9 +118,11 @@ extern void tk_require_prepared_source(TkSource *source, const TkRelay *relay, c
 /* Raises an error unless the relay that is to be adopted has had the same patterns and options. */
 extern void tk_require_same_settings(TkSource *source, const TkRelay *relay);
 
-/* Do the objects belong to another relay?  The second function raises that error. */
-extern bool tk_belongs_to_other(TkSource *source, const TkRelay *relay);
+/* Raises the error for a relay whose claim another one has (claim.c). */
 extern void tk_raise_replaced(const TkRelay *relay);
+
+/* Do the objects belong to another relay? */
+extern bool tk_belongs_to_other(TkSource *source, const TkRelay *relay);
 
 /* Raises the errors with which the next function begins.  Returns the result of tk_find_limited_role(). */
 extern const char *tk_check_installable(TkSource *source, const TkRelay *relay);

@@ -36,7 +36,6 @@
 #include "relay/ranges/reader.h"
 #include "relay/ranges/turn.h"
 #include "relay/renewal.h"
-#include "relay/restored.h"
 #include "relay/settings.h"
 #include "relay/source.h"
 #include "relay/subscription.h"
@@ -169,7 +168,7 @@ require_usable_objects(void)
 	static int64 update_us = 0;
 	static char failure[256];
 
-	if (!tk_is_outdated_source(tk_read_source_version(tk_control, relay)))
+	if (relay->publications != NULL || !tk_is_outdated_source(tk_read_source_version(tk_control, relay)))
 		return;
 	if (relay->role != NULL || !relay->attached)
 		tk_raise_outdated_source(relay, NULL);
@@ -259,7 +258,7 @@ follow_source(void)
 	require_usable_objects();
 	tk_end_earlier_meetings(relay);
 	tk_begin_ranges();
-	tk_begin_surveys();
+	tk_begin_surveys(relay);
 	end_transaction();
 	MemoryContextSwitchTo(step);
 	for (;;)
@@ -284,7 +283,7 @@ follow_source(void)
 		begin_transaction();
 		if (!has_same_subscription() || tk_renew_invalidated_slot(relay))
 			return;
-		if (tk_has_source_objects() && tk_now_us() >= update_us)
+		if (relay->publications == NULL && tk_has_source_objects() && tk_now_us() >= update_us)
 		{
 			const char *failure = try_update();
 
@@ -301,9 +300,8 @@ follow_source(void)
 		if (tk_has_source_objects() && tk_ms_until_survey(&state) == 0)
 			survey_source(&state);
 		if (relay->awaits_heirs && tk_has_source_objects())
-			tk_return_claim_if_asked(tk_control, relay);
-		if (!tk_may_be_restored(tk_control, relay))
-			tk_tend_handover(relay, &state);
+			tk_give_way_to_former(tk_control, relay);
+		tk_tend_handover(relay, &state);
 		tk_relay_commit();
 		if ((is_auto = !relay->adopts && tk_stores_automatically()))
 			tk_choose_stored(relay);

@@ -117,9 +117,23 @@ get_known(void)
 	return last.known != NULL ? last.known : "{}";
 }
 
-void
-tk_begin_surveys(void)
+/* The tap has the present patterns by now, so it passes over no change of a wanted table that is created from now on. */
+static void
+note_first_transaction(void)
 {
+	if (tk_relay_query("SELECT FROM kafka.relay WHERE first_xid IS NULL", TK_NO_ARGS).nrows > 0)
+	{
+		TkTextRows	next = tk_source_query(tk_control, "SELECT pg_snapshot_xmax(pg_current_snapshot())", TK_NO_ARGS);
+
+		(void) tk_relay_query("UPDATE kafka.relay SET first_xid = $1::xid8", TK_ARGS(tk_text_at(next, 0, 0)));
+	}
+}
+
+void
+tk_begin_surveys(const TkRelay *relay)
+{
+	if (relay->publications != NULL)
+		note_first_transaction();
 	(void) tk_relay_query("SELECT kafka.relay_discard_readings()", TK_NO_ARGS);
 	keep_text(&last.snapshot, NULL);
 	keep_text(&last.checksum, NULL);
@@ -243,7 +257,9 @@ queue_reading(const Survey *survey, bool replaces_discarded)
 static void
 note_excluded_tables(const TkRelay *relay)
 {
-	const char *tables = tk_text_at(tk_source_query(tk_control, excluded_tables, TK_ARGS(relay->exclude)), 0, 0);
+	const char *with_partitions = relay->publications != NULL ? "true" : "false";
+	const char *tables = tk_text_at(tk_source_query(tk_control, excluded_tables,
+													TK_ARGS(relay->exclude, with_partitions)), 0, 0);
 
 	if (tables != NULL)
 		(void) tk_relay_query("SELECT kafka.relay_note_excluded($1::jsonb)", TK_ARGS(tables));

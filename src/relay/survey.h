@@ -11,7 +11,7 @@
 #include "relay/entry.h"
 
 /* Discards the readings of earlier rounds.  No session gets an answer until the next survey has replaced them. */
-extern void tk_begin_surveys(void);
+extern void tk_begin_surveys(const TkRelay *relay);
 
 /* Returns the milliseconds until the next survey, or 0 if one is due or a session has asked for one. */
 extern long tk_ms_until_survey(const TkRelayState *state);

@@ -25,6 +25,8 @@ static char unfit_hint[TK_RELAY_TEXT_MAX] = "";
 TkDiagnosis
 tk_diagnose_missing_objects(const TkRelay *relay)
 {
+	if (relay->publications != NULL)
+		return TK_BECAUSE(RELAY_RETRIES);
 	return relay->role != NULL ? TK_BECAUSE(SCRIPT_NEEDED, tk_propose_script(relay, relay->role)) :
 		TK_BECAUSE(OBJECTS_MISSING);
 }
@@ -41,6 +43,8 @@ diagnose_past_partition(const TkRelay *relay, const TkApplyError *error)
 char *
 tk_propose_grants(const TkRelay *relay, const char *grantee)
 {
+	if (relay->publications != NULL)
+		return psprintf("At the source, grant the denied right to %s.", grantee);
 	return psprintf("At the source, grant the denied right to %s. For an object in schema %s do this instead: %s",
 					grantee, relay->prefix, tk_make_hint(relay->name, tk_diagnose_missing_objects(relay)));
 }
@@ -118,9 +122,16 @@ tk_show_supervisor_error(const TkRelay *relay, const ErrorData *error)
 static bool
 lacks_publication(const TkRelay *relay, const TkApplyError *error)
 {
+	const char *names = relay->publications != NULL ? relay->publications : "";
+	const char *quote = strchr(error->message, '"');
+
+	/* The first quoted word of the walsender's message is the publication, and the option has it in quotes too. */
+	if (quote != NULL && strchr(quote + 1, '"') != NULL)
+		quote = pnstrdup(quote, strchr(quote + 1, '"') + 1 - quote);
 	return error->sqlerrcode == ERRCODE_PROTOCOL_VIOLATION &&
 		(strstr(error->message, psprintf("%s_all", relay->prefix)) != NULL ||
-		 strstr(error->message, psprintf("%s_inserts", relay->prefix)) != NULL);
+		 strstr(error->message, psprintf("%s_inserts", relay->prefix)) != NULL ||
+		 (quote != NULL && strstr(names, quote) != NULL));
 }
 
 /*

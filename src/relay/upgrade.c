@@ -3,7 +3,7 @@
  *	  Takes a relay's slot away for an upgrade of the source, so that a new slot can continue it without a gap.
  *
  * A relay is "released" when Kafka has all of its stream, and that stream has ended.  kafka.relay.released then has a
- * digest of each table (receiver/upgrade.sql).  A note at the source has the same, so that a new relay is released too
+ * digest of each table (receiver/upgrade.sql).  A note for a successor has the same, so that a new relay is released too
  * if it adopts this one.  The steps, and what an interruption after each leaves behind:
  *
  *	1. Wait for Kafka, and watch for writes.  Nothing has changed.
@@ -26,7 +26,9 @@
 #include "base/process.h"
 #include "registry/entries.h"
 #include "relay/attach.h"
+#include "relay/claim.h"
 #include "relay/entry.h"
+#include "relay/note_keeping.h"
 #include "relay/source.h"
 #include "relay/trouble.h"
 #include "relay/upgrade.h"
@@ -50,12 +52,6 @@
 #define FIND_OBSTACLE \
 	"SELECT concat_ws(': ', state, reason), hint FROM kafka.pipelines " \
 	"WHERE pipeline = $1 AND (state <> 'running' OR reason IS NOT NULL)"
-
-/* $2: the notes, or null for those that the source has.  $3: the note of the release, or null. */
-#define KEEP_NOTES \
-	"SELECT kafka_relay_NAME.keep_notes($1, coalesce($2::jsonb, to_jsonb(ARRAY(SELECT body -> 'note' " \
-	"FROM kafka_relay_NAME.message WHERE NOT body ? 'until' AND body #>> '{note, is}' <> 'released'))) " \
-	"|| coalesce($3::jsonb, '[]'))"
 
 #define LIST_GENERATED \
 	"SELECT string_agg(\"table\"::text, ', ' ORDER BY \"table\"::text) FROM kafka.relay_table " \
@@ -226,7 +222,7 @@ tk_release_relay(const TkRelay *relay, int64 quiet_since_us)
 	TkSource   *source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
 	TkTextRows	notes;
 
-	if (tk_belongs_to_other(source, relay))
+	if (tk_has_lost_claim(source, relay))
 		tk_raise_replaced(relay);
 	if (!relay->is_released)
 		store_release(relay, quiet_since_us);
@@ -235,8 +231,7 @@ tk_release_relay(const TkRelay *relay, int64 quiet_since_us)
 	TK_FAILPOINT(RELAY_RELEASE_STORED);
 	notes = tk_relay_query("SELECT (SELECT jsonb_agg(n) FROM kafka.relay_list_notes() n WHERE adoption IS NULL), "
 						   "released FROM kafka.relay", TK_NO_ARGS);
-	(void) tk_ask_source(source, relay, KEEP_NOTES,
-						 TK_ARGS(relay->id, tk_text_at(notes, 0, 0), tk_text_at(notes, 0, 1)));
+	(void) tk_keep_notes(source, relay, tk_text_at(notes, 0, 0), tk_text_at(notes, 0, 1), NULL);
 	tk_drop_source_slot(source, relay);
 	error_context_stack = context.previous;
 	tell_next_steps(source, relay);
@@ -251,7 +246,7 @@ tk_end_release(const TkRelay *relay, bool is_unchanged)
 
 	tk_prepare_stream(relay);
 	source = tk_connect_source(relay->conninfo, relay->login, false, NULL);
-	(void) tk_ask_source(source, relay, KEEP_NOTES, TK_ARGS(relay->id, NULL, NULL));
+	(void) tk_keep_notes(source, relay, NULL, NULL, NULL);
 	tk_close_source(source);
 	(void) tk_relay_query("SELECT kafka.relay_end_release($1::boolean)", TK_ARGS(is_unchanged ? "true" : "false"));
 	if (relay->awaits_heirs)

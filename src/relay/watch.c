@@ -33,6 +33,7 @@
 #include "relay/claim.h"
 #include "relay/entry.h"
 #include "relay/fence.h"
+#include "relay/given_publications.h"
 #include "relay/releases.h"
 #include "relay/source.h"
 #include "relay/trouble.h"
@@ -54,19 +55,21 @@
 	"WHERE name <> '' AND to_jsonb(s) -> 'failover' = 'true' AND (p.active AND p.restart_lsn >= $2) IS NOT TRUE " \
 	"ORDER BY 2 LIMIT 1"
 
+#define LIST_COPIED "SELECT ARRAY(SELECT source_oid FROM kafka.relay_table WHERE obstacle IS NULL)"
+
 /* Gives a time as a TimestampTz. */
 #define AS_TIMESTAMP(time) "(extract(epoch FROM " time " - '2000-01-01 UTC') * 1000000)::bigint"
 
-#define SEND_HEARTBEAT \
-	"SELECT (SELECT max(number) FROM kafka_relay_NAME.heartbeat WHERE relay = $1), " TK_SERVER_NAME ", " \
+#define ASK_FOR_STATE(claim, has_publications, is_replaced) \
+	"SELECT " claim ", " TK_SERVER_NAME ", " \
 	AS_TIMESTAMP("now()") ", " AS_TIMESTAMP("clock_timestamp()") ", " \
 	"pg_current_wal_lsn(), s.wal_status <> 'lost' AND to_jsonb(s) ->> 'invalidation_reason' IS NULL, s.active_pid, " \
-	"coalesce(pg_current_wal_lsn() - s.restart_lsn, -1), coalesce(s.safe_wal_size, -1), " TK_HAS_PUBLICATIONS ", " \
+	"coalesce(pg_current_wal_lsn() - s.restart_lsn, -1), coalesce(s.safe_wal_size, -1), " has_publications ", " \
 	"current_setting('synchronous_standby_names') ~ '[*]', t.present = 2, t.disabled, " \
 	"current_setting('event_triggers', true) = 'off', standby.*, " \
 	"EXISTS (SELECT FROM pg_stat_get_activity(coalesce(s.active_pid, 0)) WHERE backend_start IS NOT NULL " \
 	"AND coalesce(wait_event_type, '') NOT IN ('Client', 'Activity')), " \
-	"EXISTS (SELECT FROM kafka_relay_NAME.heartbeat WHERE relay <> $1), s.confirmed_flush_lsn, " \
+	is_replaced ", s.confirmed_flush_lsn, " \
 	"CASE WHEN s.safe_wal_size IS NULL THEN 0 ELSE greatest(1, pg_size_bytes(current_setting('wal_keep_size')), " \
 	"pg_size_bytes(current_setting('max_slot_wal_keep_size'))) END, " \
 	"set_config('application_name', $3, false), " TK_FENCE_COLUMNS " " \
@@ -75,7 +78,14 @@
 	"LEFT JOIN pg_replication_slots s ON s.slot_name = 'kafka_relay_NAME' AND s.database = current_database() " \
 	"LEFT JOIN LATERAL (" FIND_AWAITED_STANDBY ") standby ON true"
 
-/* The columns of that statement */
+/* $1 is the relay's id.  With the option "publication" it is that option instead, and $4 is what Kafka has said. */
+#define ASK_OWN_OBJECTS \
+	ASK_FOR_STATE("(SELECT max(number) FROM kafka_relay_NAME.heartbeat WHERE relay = $1)", TK_HAS_PUBLICATIONS, \
+				  "EXISTS (SELECT FROM kafka_relay_NAME.heartbeat WHERE relay <> $1)")
+#define ASK_GIVEN_PUBLICATIONS \
+	ASK_FOR_STATE("CASE WHEN NOT $4::boolean THEN 0 END", "NOT EXISTS (" TK_LIST_UNFIT_PUBLICATIONS("$1") ")", "$4")
+
+/* The columns of these statements */
 enum
 {
 	CLAIM, SERVER, BEGUN_AT, CLOCK, POSITION, HAS_SLOT, SLOT_USER, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS,
@@ -169,7 +179,8 @@ static TkTextRows
 find_missing_right(const char *source_oid)
 {
 	const char *query = tk_text_at(tk_relay_query("SELECT kafka.relay_ask_for_rights()", TK_NO_ARGS), 0, 0);
-	TkTextRows	facts = tk_source_query(tk_control, query, TK_ARGS(watched->prefix, source_oid));
+	const char *copied = watched->publications == NULL ? NULL : tk_text_at(tk_relay_query(LIST_COPIED, TK_NO_ARGS), 0, 0);
+	TkTextRows	facts = tk_source_query(tk_control, query, TK_ARGS(watched->prefix, source_oid, copied));
 
 	if (facts.nrows == 0)
 		return facts;
@@ -254,6 +265,16 @@ find_last_receipt(bool *awaits_source)
 	return receipt;
 }
 
+/* The administrator may have mended the publication since the heartbeat. */
+static void
+show_unfit_publication(void)
+{
+	const char *hint = NULL;
+	const char *reason = tk_find_unfit_publication(tk_control, watched, &hint);
+
+	tk_show_relay_state(watched, reason != NULL ? "failed" : "starting", reason, TK_BECAUSE(RELAY_ERROR,.hint = hint));
+}
+
 /* Returns whether the stream can't flow, and then shows why. */
 static bool
 show_break(TkTextRows answer, const TkRelayState *state)
@@ -266,7 +287,7 @@ show_break(TkTextRows answer, const TkRelayState *state)
 							psprintf("its replication slot \"%s\" at the source was dropped or invalidated%s",
 									 watched->prefix, is_invalidated ? renewal_obstacle : ""),
 							TK_BECAUSE(SOURCE_SLOT_GONE));
-	else if (tk_bool_at(answer, 0, IS_REPLACED) && watched->awaits_heirs)
+	else if (tk_bool_at(answer, 0, IS_REPLACED) && (watched->awaits_heirs || watched->publications != NULL))
 		tk_show_relay_state(watched, "failed", "another relay of this name has the slot", TK_BECAUSE(SLOT_ADOPTED));
 	else if (tk_text_at(answer, 0, CLAIM) == NULL)
 		tk_show_relay_state(watched, "failed", "its objects at the source belong to another relay, or to none",
@@ -276,6 +297,8 @@ show_break(TkTextRows answer, const TkRelayState *state)
 		tk_show_relay_state(watched, "failed", "its subscription has no tables, as after pg_upgrade or an interrupted "
 							"resync",
 							watched->confirms_kafka ? TK_BECAUSE(RESYNC_UNFINISHED) : TK_BECAUSE(SUBSCRIPTION_EMPTY));
+	else if (!tk_bool_at(answer, 0, HAS_PUBLICATIONS) && watched->publications != NULL)
+		show_unfit_publication();
 	else if (!tk_bool_at(answer, 0, HAS_PUBLICATIONS))
 		tk_show_relay_state(watched, "failed", "its publications at the source were dropped or altered",
 							TK_BECAUSE(OBJECTS_MISSING));
@@ -375,12 +398,19 @@ judge_answer(TkTextRows answer, const TkRelayState *state)
 		show_hindrance(answer, state);
 }
 
+/* A relay that Kafka shows as replaced gives no sign of life, which would hinder the adoption of its successor. */
 static TkTextRows
-ask_for_state(void)
+ask_for_state(const TkRelayState *state)
 {
-	return tk_ask_source(tk_control, watched, SEND_HEARTBEAT,
-						 TK_ARGS(watched->id, psprintf(TK_LSN, LSN_FORMAT_ARGS(earlier_positions[0])),
-								 tk_make_sign_of_life(watched)));
+	const char *position = psprintf(TK_LSN, LSN_FORMAT_ARGS(earlier_positions[0]));
+
+	if (watched->publications == NULL)
+		return tk_ask_source(tk_control, watched, ASK_OWN_OBJECTS,
+							 TK_ARGS(watched->id, position, tk_make_sign_of_life(watched)));
+	return tk_ask_source(tk_control, watched, ASK_GIVEN_PUBLICATIONS,
+						 TK_ARGS(watched->publications, position,
+								 state->is_replaced ? "transactional_kafka relay" : tk_make_sign_of_life(watched),
+								 state->is_replaced ? "true" : "false"));
 }
 
 /* A session that asks for a heartbeat may have emitted a logical message, which ends no transaction. */
@@ -416,12 +446,12 @@ tk_send_heartbeat(void)
 
 	(void) tk_read_relay_state(&state);
 	last_heartbeat++;
-	answer = ask_for_state();
-	if (tk_bool_at(answer, 0, IS_REPLACED))
+	answer = ask_for_state(&state);
+	if (tk_bool_at(answer, 0, IS_REPLACED) && watched->publications == NULL)
 	{
 		tk_ask_for_claim(tk_control, watched, tk_serve_others);
 		asked_at = GetCurrentTimestamp();
-		answer = ask_for_state();
+		answer = ask_for_state(&state);
 	}
 	if (tk_now_us() >= position_due_us)
 	{

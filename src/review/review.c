@@ -62,9 +62,22 @@ review_copy(TkReview *review)
 	Oid			relid = RelationGetRelid(review->member);
 	const char *hint;
 	const char *obstacle = tk_find_copy_obstacle(relid, &hint);
+	const char *publishing_hint;
+	const char *lacking = tk_find_unpublished_changes(relid, &publishing_hint);
 
 	if (obstacle != NULL && tk_sends_rows_of(review->table, relid))
 		tk_add_finding(review, TK_WARNING_NOT_SENT, obstacle, hint);
+	else if (lacking != NULL)
+	{
+		int			operations = (strstr(lacking, "updates") != NULL ? TK_OP_UPDATE : 0) |
+		(strstr(lacking, "deletes") != NULL ? TK_OP_DELETE : 0);
+
+		if (tk_sends_rows_of(review->table, relid) && !review->table->entry->outbox &&
+			(review->table->operations & operations) != 0)
+			tk_add_finding(review, TK_WARNING_NOT_SENT,
+						   psprintf("the source does not publish the %s of table %s", lacking, tk_qualified_name(relid)),
+						   publishing_hint);
+	}
 	else if (tk_gets_only_inserts(relid) && !OidIsValid(tk_without_replica_identity(relid)) &&
 			 tk_sends_rows_of(review->table, relid) && !review->table->entry->outbox &&
 			 (review->table->operations & (TK_OP_UPDATE | TK_OP_DELETE)) != 0)

@@ -99,6 +99,11 @@ CREATE FUNCTION kafka.relay_list_source(relay name, source text, login text, wit
 AS 'MODULE_PATHNAME', 'tk_relay_list_source' LANGUAGE C STRICT SET search_path = pg_catalog, pg_temp;
 COMMENT ON FUNCTION kafka.relay_list_source(name, text, text, boolean) IS 'internal: the tables and notes at a source';
 
+CREATE FUNCTION kafka.relay_list_lost_in_kafka(relay name, source text, login text, with_notes boolean) RETURNS jsonb
+AS 'MODULE_PATHNAME', 'tk_relay_list_lost_in_kafka' LANGUAGE C STRICT SET search_path = pg_catalog, pg_temp;
+COMMENT ON FUNCTION kafka.relay_list_lost_in_kafka(name, text, text, boolean) IS
+'internal: the slot and the notes of a relay with the option publication';
+
 CREATE FUNCTION kafka.relay_check_change(relay name, options jsonb, source text, include text, exclude text)
 RETURNS void AS 'MODULE_PATHNAME', 'tk_relay_check_change' LANGUAGE C STRICT SET search_path = pg_catalog, pg_temp;
 COMMENT ON FUNCTION kafka.relay_check_change(name, jsonb, text, text, text) IS 'internal: the checks of alter_relay';

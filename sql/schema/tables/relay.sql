@@ -20,6 +20,8 @@ CREATE TABLE kafka.relay (
 	released jsonb,					-- the note of release_source(), until resync_relay()
 	old_defaults jsonb DEFAULT '{}',			-- see ../routines/old_defaults.sql
 	dropped_pipelines name[] NOT NULL DEFAULT '{}',	-- neither this container nor a successor creates them again
+	notes_place jsonb,				-- where Kafka has its notes (src/relay/receiver/topic_notes.sql)
+	first_xid xid8,					-- from this transaction of the source on, the present patterns hold
 
 	-- Without a primary key Debezium takes the unique index below for one, and fails at its expression.
 	PRIMARY KEY (name)

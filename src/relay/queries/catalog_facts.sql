@@ -37,6 +37,18 @@ WITH RECURSIVE reached (is_type, id) AS (
 	FROM pg_proc, substring(pg_get_function_sqlbody(oid) FROM '^RETURN ''(.*)''::jsonb$') literal
 	WHERE proname = 'settings' AND pronamespace = (TABLE own_schema) AND literal IS NOT NULL
 
+-- The publications that the option "publication" names.  Version 14 lacks the catalog of the schemas in publications,
+-- so pg_depend tells them.
+), given AS MATERIALIZED (
+	SELECT p.oid::bigint, pubname AS name, p.xmin AS writer, age(p.xmin), puballtables AS has_all,
+		array_remove(ARRAY[CASE WHEN pubinsert THEN 'insert' END, CASE WHEN pubupdate THEN 'update' END,
+			CASE WHEN pubdelete THEN 'delete' END, CASE WHEN pubtruncate THEN 'truncate' END], NULL) AS operations,
+		ARRAY(SELECT json_build_object('oid', objid::bigint, 'schema', s.refobjid::bigint, 'age', age(s.xmin))
+			FROM pg_depend m JOIN pg_depend s USING (classid, objid)
+			WHERE m.refclassid = 'pg_publication'::regclass AND m.refobjid = p.oid
+				AND s.refclassid = 'pg_namespace'::regclass) AS schemas
+	FROM pg_publication p WHERE $3::jsonb -> 'publication' ? pubname AND NOT pubviaroot
+
 -- The role with whose rights the relay publishes tables
 ), publisher AS MATERIALIZED (
 	SELECT oid, rolname, rolinherit, rolcreaterole FROM pg_roles
@@ -71,7 +83,12 @@ SELECT 'source', to_json(f) FROM (
 		(SELECT oid::bigint FROM pg_class
 			WHERE relname = 'heartbeat' AND relnamespace = (TABLE own_schema)) AS heartbeat,
 		EXISTS (SELECT FROM pg_publication p
-			WHERE pubname = 'kafka_relay_NAME_all0' AND to_jsonb(p) ->> 'pubgencols' = 's') AS publishes_generated,
+			WHERE coalesce($3 -> 'publication', '"kafka_relay_NAME_all0"') ? pubname
+				AND to_jsonb(p) ->> 'pubgencols' = 's') AS publishes_generated,
+		ARRAY(SELECT to_json(p) FROM given p ORDER BY name) AS publications,
+		(SELECT x::text::bigint + age(x::xid) FROM pg_snapshot_xmax(pg_current_snapshot()) x) AS next_xid,
+		(SELECT age(catalog_xmin) FROM pg_replication_slots
+			WHERE $3 ? 'publication' AND slot_name = 'kafka_relay_NAME') AS slot_age,
 		EXISTS (SELECT FROM pg_publication
 			WHERE puballtables AND (pubupdate OR pubdelete)) AS is_published_by_others
 	FROM pg_database d WHERE datname = current_database()) f
@@ -152,13 +169,26 @@ SELECT 'table' || r.id, to_json(f) FROM reached r, LATERAL (
 		ARRAY(SELECT to_json(x) FROM (
 			SELECT m.oid::bigint, substring(p.pubname FROM '^kafka_relay_NAME_(all|inserts)[0-7]$') AS kind,
 				jsonb_strip_nulls(to_jsonb(m)) ?| '{prqual, prattrs}' AS is_narrowed, p.writer,
+				m.prpubid::bigint AS publication, age(m.xmin),
 				p.pubtruncate AND NOT p.pubviaroot AS sends_truncate,
 				(p.pubupdate OR p.pubdelete) AND p.pubname !~ '^kafka_relay_.*_all[0-7]$' AS is_published_by_others
 			FROM pg_publication_rel m,
 				LATERAL (SELECT xmin AS writer, * FROM pg_publication WHERE oid = m.prpubid OFFSET 0) p
 			WHERE m.prrelid = c.oid ORDER BY p.pubname) x) AS memberships,
 
-		-- Version 14 lacks the catalog of the schemas in publications, so pg_depend tells them.
+		-- How the table has come to its name and place (../receiver/given_publications.sql).  No command but CREATE TABLE
+		-- writes the row of a system column.  RENAME and SET SCHEMA write that of the row type, and ATTACH, DETACH and
+		-- INHERIT those of all columns.
+		(SELECT json_build_object('schema', n.oid::bigint, 'age', age(s.xmin), 'attached_by', i.writer,
+				'moved_by', (SELECT xmin FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid
+					AND refclassid = 'pg_namespace'::regclass LIMIT 1),
+				'named_age', least(age(y.xmin), age(n.writer), age(i.writer)),
+				'is_unchanged', y.xmin = s.xmin AND y.cmin = s.cmin AND EXISTS (SELECT FROM pg_attribute
+					WHERE attrelid = c.oid AND attnum > 0 AND xmin = s.xmin AND (cmin = s.cmin OR i.writer IS NULL)))
+			FROM pg_attribute s, pg_type y, LATERAL (
+				SELECT (SELECT xmin FROM pg_inherits WHERE inhrelid = c.oid ORDER BY age(xmin) LIMIT 1)) i (writer)
+			WHERE $3 ? 'publication' AND s.attrelid = c.oid AND s.attnum = -1 AND y.oid = c.reltype) AS origin,
+
 		c.relnamespace = ANY (ARRAY(
 			SELECT s.refobjid FROM pg_depend s JOIN pg_depend m USING (classid, objid)
 				JOIN pg_publication p ON p.oid = m.refobjid AND m.refclassid = 'pg_publication'::regclass
@@ -182,7 +212,8 @@ SELECT 'table' || r.id, to_json(f) FROM reached r, LATERAL (
 			FROM publisher p
 			WHERE NOT (pg_has_role(p.oid, c.relowner, 'USAGE') AND has_schema_privilege(p.oid, n.oid, 'USAGE'))
 		) AS foreign_owner
-	FROM pg_class c, LATERAL (SELECT oid, nspname FROM pg_namespace WHERE oid = c.relnamespace OFFSET 0) n, LATERAL (
+	FROM pg_class c,
+		LATERAL (SELECT oid, nspname, xmin AS writer FROM pg_namespace WHERE oid = c.relnamespace OFFSET 0) n, LATERAL (
 		SELECT CASE WHEN c.relkind IN ('r', 'c') THEN c.oid ELSE (
 			WITH RECURSIVE tree (id) AS (
 				SELECT c.oid

@@ -5,13 +5,13 @@
 -- the version stays the same, the description does too.  A row that is deleted changes the hash like one that is added.
 --
 -- $1 has the OIDs of the tables.  If it is null, the result has all tables that the relay may want, and their
--- ancestors.
+-- ancestors.  Those of $4 are wanted whatever their names are.
 -- $2 has the OIDs of the types.  $3 has the relay's patterns and options as JSON.
 --
 -- The planner multiplies its estimates in each recursive query, and would allocate hash tables of 150 MB.  So the
 -- results of such queries go through arrays, for which it assumes few rows.
 WITH RECURSIVE chosen (id) AS (
-	SELECT unnest($1::oid[])
+	SELECT unnest(coalesce($1::oid[], $4::oid[]))
 	UNION
 	SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 	WHERE $1 IS NULL AND c.oid >= 16384 AND c.relkind IN ('r', 'p') AND c.relpersistence = 'p' AND NOT c.relispartition

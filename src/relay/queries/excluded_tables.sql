@@ -1,8 +1,16 @@
 -- excluded_tables.sql
 --	  Returns as JSON the tables that the pattern $1 excludes, with their columns (../receiver/excluded.sql).
+--
+-- With $2 the result also has their partitions, each under the name of its root.  A partition that is detached later
+-- then counts as its root under a new name, and so stays excluded.
 SELECT json_agg(t) FROM (
-	SELECT n.nspname AS schema, c.relname AS table, c.oid AS source_oid,
+	SELECT n.nspname AS schema, c.relname AS table, id AS source_oid,
 		ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) AS columns
-	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+	FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace, LATERAL (
+		WITH RECURSIVE tree (id) AS (
+			SELECT c.oid
+			UNION ALL
+			SELECT inhrelid FROM tree JOIN pg_inherits ON inhparent = id WHERE $2::boolean AND c.relkind = 'p')
+		TABLE tree) tree
 	WHERE c.relkind IN ('r', 'p') AND NOT c.relispartition AND c.relpersistence <> 't'
 		AND n.nspname || '.' || c.relname ~* ('^(?:' || $1 || ')$')) t

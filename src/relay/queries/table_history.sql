@@ -7,6 +7,8 @@ WITH RECURSIVE line (id) AS (
 	UNION
 	SELECT inhparent FROM line JOIN pg_inherits ON inhrelid = id)
 SELECT jsonb_build_object(
+	'xid', (pg_snapshot_xmax(pg_current_snapshot())::text::bigint - 1)::text,
+
 	-- A transaction that is older than the slot's catalog_xmin has ended before any change that the slot still sends.
 	'steady', (SELECT jsonb_object_agg(id, ARRAY(
 			SELECT attnum FROM pg_attribute a WHERE attrelid = id AND attnum > 0 AND age(a.xmin) > age(catalog_xmin)))

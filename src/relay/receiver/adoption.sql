@@ -18,6 +18,8 @@
 --   described   the position at which the catalog was read, where the backlog ends
 --   trusted     up to here, a position of the lost relay means the same WAL on the present source
 --   former      the id of the relay that was taken for lost, while that relay can get the slot back (../claim.c)
+--   lost        with the option "publication": what kafka.relay_choose_lost() has found, without the notes
+--   returned    ... and that relay has come back before this one has got the claim (../claim.c)
 --   streams     the subscription has been enabled
 --   running     an heir has found that the "lost" relay still runs (../../worker/successor.c)
 --   reviews     what a container has accepted for each heir of its file (differences.sql)
@@ -230,9 +232,18 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	qualified text := format('%I.%I', relation ->> 'schema', relation ->> 'name');
 	copies regclass[] := ARRAY(SELECT "table" FROM kafka.relay_table WHERE source_oid = (relation ->> 'oid')::oid);
+	name record := kafka.relay_match_name(relation);
+
+	-- The user's publications also bring tables that the relay doesn't want.
+	is_wanted boolean := name.is_matched OR NOT kafka.relay_has_given_publications()
+		OR EXISTS (SELECT FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid');
 BEGIN
-	IF copies = '{}' AND commit_lsn >= (SELECT min(sent_lsn) FROM kafka.relay_heir) THEN
-		RAISE WARNING 'the relay leaves out changes of table %, which the source has dropped since', qualified;
+	IF copies = '{}' AND commit_lsn >= (SELECT min(sent_lsn) FROM kafka.relay_heir)
+		AND (is_wanted OR NOT name.is_excluded)
+	THEN
+		IF is_wanted THEN
+			RAISE WARNING 'the relay leaves out changes of table %, which the source has dropped since', qualified;
+		END IF;
 		copies := ARRAY(
 			SELECT "table" FROM kafka.relay_table JOIN pg_class c ON c.oid = "table"
 			WHERE c.oid = to_regclass(qualified) OR ((relkind = 'p' OR relhassubclass)

@@ -111,20 +111,20 @@ CREATE FUNCTION kafka.relay_describe_publishing(facts jsonb, t jsonb, membership
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	identity text := kafka.relay_find_own_identity(t);
-	inserts_only boolean := t ->> 'kind' = 'r' AND kafka.relay_choose_publication(facts, t) = 'inserts';
+	lacks_identity boolean := t ->> 'kind' = 'r' AND kafka.relay_choose_publication(facts, t) = 'inserts';
 BEGIN
 	RETURN jsonb_build_object('identity', identity, 'membership', membership -> 'oid',
 		'identity_index', CASE t ->> 'identity' WHEN 'i' THEN kafka.relay_describe_index(facts, t, 'is_identity') END,
 		'unmatched', nullif(t @> '{"is_partition": false, "is_matched": false}', false),
-		'inserts_only', nullif(inserts_only, false),
-		'spare_index', CASE WHEN inserts_only THEN kafka.relay_find_best_index(facts, t, true) -> 'name' END,
+		'spare_index', CASE WHEN lacks_identity THEN kafka.relay_find_best_index(facts, t, true) -> 'name' END,
 		'awaits_identity', nullif(kafka.relay_awaits_identity(facts, t), false),
 		'provisional', nullif(t ->> 'identity' IN ('f', 'i') AND kafka.relay_has_identity_note(facts, t, 'p')
 			AND kafka.relay_has_identity_note(facts, t, t ->> 'identity'), false),
 		'generated_identity',
-			nullif(identity = 'f' AND t ->> 'kind' = 'r' AND kafka.relay_forbids_full(facts, t), false),
-		'foreign_owner', CASE WHEN membership IS NULL AND t -> 'foreign_owner' <> 'null'
-			THEN kafka.relay_describe_foreign_owner(facts, t) END);
+			nullif(identity = 'f' AND t ->> 'kind' = 'r' AND kafka.relay_forbids_full(facts, t), false))
+		|| coalesce(t -> 'publishing', jsonb_build_object('inserts_only', nullif(lacks_identity, false),
+			'foreign_owner', CASE WHEN membership IS NULL AND t -> 'foreign_owner' <> 'null'
+				THEN kafka.relay_describe_foreign_owner(facts, t) END));
 END $$;
 COMMENT ON FUNCTION kafka.relay_describe_publishing(jsonb, jsonb, jsonb) IS
 'internal: how the source publishes a table';
@@ -168,7 +168,7 @@ BEGIN
 			'partitioning', CASE t ->> 'kind' WHEN 'p' THEN kafka.relay_describe_partitioning(t) END,
 			'partitions', CASE t ->> 'kind' WHEN 'p' THEN t -> 'partitions' END)
 			|| kafka.relay_describe_generated(facts, t) || kafka.relay_describe_publishing(facts, t, membership)))
-		|| jsonb_strip_nulls(jsonb_build_object(
+		|| jsonb_strip_nulls(jsonb_build_object('birth', t -> 'birth',
 			'stamps', CASE t ->> 'kind' WHEN 'r' THEN kafka.relay_stamp_table(t, membership) END,
 			'inserts_published', CASE WHEN membership IS NULL AND t @> '{"kind": "r", "persistence": "p"}' THEN (
 				SELECT true FROM unnest(kafka.relay_climb_partitions(facts, t)) above

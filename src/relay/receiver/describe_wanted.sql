@@ -29,6 +29,15 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_find_membership(jsonb) IS 'internal: the row that publishes a table at the source';
 
+-- Is the table wanted whatever its name is?  It is while the relay's own publications have it.  Under the user's
+-- publications it is while it has a copy (given_publications.sql).
+CREATE FUNCTION kafka.relay_is_kept(t jsonb) RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+	RETURN coalesce((t -> 'is_kept')::boolean, kafka.relay_find_membership(t) IS NOT NULL);
+END $$;
+COMMENT ON FUNCTION kafka.relay_is_kept(jsonb) IS 'internal: whether a table stays wanted after a rename';
+
 -- Returns a table, and then the partitioned tables above it.  After the first step of DETACH PARTITION CONCURRENTLY a
 -- partition has none.
 CREATE FUNCTION kafka.relay_climb_partitions(facts jsonb, t jsonb) RETURNS jsonb[]
@@ -80,7 +89,7 @@ DECLARE
 	line jsonb[] := kafka.relay_climb_partitions(facts, t);
 	root jsonb := line[cardinality(line)];
 BEGIN
-	RETURN t -> 'is_partition' = 'true' AND kafka.relay_find_membership(root) IS NULL
+	RETURN t -> 'is_partition' = 'true' AND NOT kafka.relay_is_kept(root)
 		AND (kafka.relay_has_left_excluded(facts, root)
 			OR kafka.relay_is_excluded(facts, concat(root ->> 'schema', '.', root ->> 'name')));
 END $$;
@@ -97,7 +106,7 @@ BEGIN
 		OR kafka.relay_is_reserved((t ->> 'schema')::name) OR t ->> 'schema' = 'repack'
 	THEN
 		RETURN false;
-	ELSIF kafka.relay_find_membership(t) IS NOT NULL THEN
+	ELSIF kafka.relay_is_kept(t) THEN
 		RETURN NOT kafka.relay_has_excluded_root(facts, t);
 	ELSIF t -> 'is_partition' = 'true' THEN
 		RETURN kafka.relay_is_wanted(facts, (t #>> '{parents, 0}')::oid);
@@ -171,12 +180,15 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_choose_publication(jsonb, jsonb) IS 'internal: the right publication for a table';
 
--- Is the table in no publication or in the wrong one, or has this relay lent it an identity?
+-- Is the table in none of the relay's own publications or in the wrong one, or has this relay lent it an identity?
 CREATE FUNCTION kafka.relay_is_misplaced(facts jsonb, t jsonb) RETURNS boolean
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	membership jsonb := kafka.relay_find_membership(t);
 BEGIN
+	IF t ? 'publishing' THEN
+		RETURN false;
+	END IF;
 	RETURN membership ->> 'kind' IS DISTINCT FROM kafka.relay_choose_publication(facts, t)
 		OR (membership -> 'is_narrowed' = 'true') IS TRUE
 		OR t @? '$.notes[*] ? (@.is_ours == true && @.name starts with "loan_")';
@@ -251,7 +263,9 @@ LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	t jsonb := facts -> ('table' || id);
 BEGIN
-	IF kafka.relay_is_wanted(facts, id) THEN
+	IF t ? 'publishing' THEN
+		RETURN false;
+	ELSIF kafka.relay_is_wanted(facts, id) THEN
 		RETURN kafka.relay_is_misplaced(facts, t) OR kafka.relay_awaits_identity(facts, t);
 	END IF;
 	RETURN kafka.relay_find_membership(t) IS NOT NULL AND kafka.relay_has_excluded_root(facts, t);

@@ -254,6 +254,9 @@ BEGIN
 		reason := CASE WHEN type ? 'extension' THEN format('the relay lacks its type %I', type ->> 'name')
 			ELSE format('the relay can''t have its type %I.%I', type ->> 'schema', type ->> 'name') END;
 		hint := kafka.relay_propose_types(jsonb_build_array(type));
+	ELSIF received ? 'publishing_obstacle' THEN
+		reason := received ->> 'publishing_obstacle';
+		hint := received ->> 'publishing_hint';
 	ELSIF received ? 'foreign_owner' THEN
 		reason := format('role %I may not publish it at the source', received -> 'foreign_owner' ->> 1);
 		hint := coalesce(received -> 'foreign_owner' ->> 2, format('At the source, run GRANT %I TO %I.',

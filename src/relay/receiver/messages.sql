@@ -120,6 +120,7 @@ BEGIN
 				received := kafka.relay_take_reliable(received, is_outdated);
 			END IF;
 			IF message @> '{"late": true}' THEN
+				PERFORM kafka.relay_place_new(received) WHERE kafka.relay_has_given_publications();
 				received := kafka.relay_take_placement(received);
 			END IF;
 			CONTINUE WHEN received IS NULL;

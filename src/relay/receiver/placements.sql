@@ -5,13 +5,16 @@
 -- kafka.relay_placement for the table's next description.  That is early enough, because PostgreSQL sends a Relation
 -- message before the next change of a table that was published or attached.
 
+CREATE FUNCTION kafka.relay_list_publishing_fields() RETURNS text[] LANGUAGE sql IMMUTABLE PARALLEL SAFE
+RETURN '{membership, inserts_only, inserts_published, lacks_changes, publishing_obstacle, publishing_hint}'::text[];
+COMMENT ON FUNCTION kafka.relay_list_publishing_fields() IS 'internal: the fields that say how a table is published';
+
 -- Returns a description with the publication and the parents that a placement names.  "placement" may be NULL.
 CREATE FUNCTION kafka.relay_place(description jsonb, placement jsonb) RETURNS jsonb
 LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	IF placement ? 'publication' THEN
-		description := description - '{membership, inserts_only, inserts_published}'::text[]
-			|| (placement -> 'publication');
+		description := description - kafka.relay_list_publishing_fields() || (placement -> 'publication');
 	END IF;
 	IF placement -> 'publication' ? 'membership' THEN
 		description := description - 'foreign_owner';

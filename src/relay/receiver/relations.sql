@@ -29,7 +29,8 @@ COMMENT ON FUNCTION kafka.relay_has_identity(jsonb, jsonb) IS 'internal: compare
 
 -- Does a message need no look at the catalog?  After DROP note and ADD note it looks as before, which matters only to a
 -- hidden column and to stored rows.  Another partition's message may have altered the copy through its parent.  The
--- OIDs below 10000 are the same on all servers.
+-- OIDs below 10000 are the same on all servers.  Without placements from the source, a message that looks as before may
+-- also follow ALTER PUBLICATION or ATTACH PARTITION (inferred_placements.sql).
 CREATE FUNCTION kafka.relay_trusts_relation(relation jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
@@ -46,6 +47,9 @@ BEGIN
 						OR (a.atttypid = (r ->> 'type')::oid AND a.atttypid < 10000))) IS NOT TRUE)
 			AND kafka.relay_list_hidden("table") = '{}' AND NOT description @? '$.reading.hidden[*]'
 			AND NOT keeps_rows AND NOT EXISTS (SELECT FROM kafka.relay_placement p WHERE p.source_oid = t.source_oid)
+			AND (description ? 'membership' AND NOT description ? 'inserts_only'
+					AND (description ? 'bound' OR NOT EXISTS (SELECT FROM pg_partitioned_table))
+				OR NOT kafka.relay_has_given_publications())
 			AND NOT (description ? 'parents' AND EXISTS (SELECT FROM kafka.relay_table p
 				WHERE p.source_oid = ANY (kafka.relay_list_copied_ancestry(ARRAY[t.source_oid]))
 					AND p.source_oid <> t.source_oid AND p.description ? 'reading'))
@@ -335,13 +339,26 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_make_way(jsonb, jsonb) IS 'internal: renames the copy that has had a name';
 
+-- Returns the copies of the partitioned tables from which the table of a message may have been detached or dropped.
+CREATE FUNCTION kafka.relay_list_possible_roots(relation jsonb, catalog jsonb) RETURNS regclass[]
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT ARRAY(
+		SELECT "table" FROM kafka.relay_table
+		WHERE NOT catalog -> 'tables' @? format('$[*] ? (@.oid == %s).bound', relation -> 'oid')::jsonpath
+			AND NOT catalog @> '{"never_detached": true}' AND description ? 'partitioning'
+			AND kafka.relay_list_columns(kafka.relay_set_computed_aside(description))
+				<@ kafka.relay_list_columns(relation))
+$$;
+COMMENT ON FUNCTION kafka.relay_list_possible_roots(jsonb, jsonb) IS 'internal: whose partition a table may have been';
+
 -- Returns whether a copy has changed.  A table without a copy is a new partition of a published table, or has left the
 -- patterns while a transaction was writing to it, or somebody has dropped its copy, or the relay has missed its
 -- description.  ../trouble.c knows the error by its code, and completes the hint.
 CREATE FUNCTION kafka.relay_follow_relation(relation jsonb, catalog jsonb) RETURNS boolean
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	waiting jsonb := (SELECT placement FROM kafka.relay_placement WHERE source_oid = (relation ->> 'oid')::oid);
+	infers_placements boolean := kafka.relay_has_given_publications();
+	waiting jsonb;
 	line record;
 	leaf record;
 	inferred jsonb;
@@ -358,16 +375,16 @@ BEGIN
 	DELETE FROM kafka.relay_table
 	WHERE source_oid = (relation ->> 'oid')::oid AND NOT EXISTS (SELECT FROM pg_class WHERE oid = "table");
 	was_dropped := FOUND;
+	IF infers_placements AND NOT kafka.relay_place_relation(relation, catalog) THEN
+		RETURN false;
+	END IF;
+	SELECT placement INTO waiting FROM kafka.relay_placement WHERE source_oid = (relation ->> 'oid')::oid;
 	SELECT array_agg(copy) AS copies, array_agg(earlier) AS earlier, array_agg(later) AS later INTO line
 	FROM kafka.relay_list_line(relation -> 'oid', catalog || jsonb_build_object('relation', relation));
 	SELECT * INTO leaf FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later)
 	WHERE earlier -> 'oid' = relation -> 'oid';
-	IF leaf.copy IS NULL AND NOT was_dropped AND waiting -> 'link' IS NULL AND NOT catalog -> 'tables' @? format(
-			'$[*] ? (@.oid == %s).bound', relation -> 'oid')::jsonpath
-		AND NOT catalog @> '{"never_detached": true}' AND EXISTS (
-			SELECT FROM kafka.relay_table WHERE description ? 'partitioning'
-				AND kafka.relay_list_columns(kafka.relay_set_computed_aside(description))
-					<@ kafka.relay_list_columns(relation))
+	IF leaf.copy IS NULL AND NOT was_dropped AND NOT infers_placements AND waiting -> 'link' IS NULL
+		AND kafka.relay_list_possible_roots(relation, catalog) <> '{}'
 	THEN
 		RAISE 'nothing tells any more whether %.% was a partition, and of which table',
 			relation ->> 'schema', relation ->> 'name'

@@ -8,7 +8,8 @@
 -- published: the administrator who has run the script, or else the reader.
 
 -- Returns a query for the source, which reads only catalogs.  $1 is the name of the relay's schema there, and $2 a
--- table's OID, or null for all published tables.  The answer is JSON, or null if no right is missing:
+-- table's OID, or null for all published tables.  Under the option "publication" $3 has the OIDs of those, and nobody
+-- needs to publish them.  The answer is JSON, or null if no right is missing:
 --
 --   lacks       "replication", or of one table "publishing", "schema", "select" or "bypass"
 --   table, schema, owner, is_forced   of that table; the first two are quoted
@@ -22,12 +23,14 @@ server AS (SELECT current_setting('server_version_num')::integer AS version),
 tables (id) AS (
 	SELECT $2::oid
 	UNION ALL
+	SELECT unnest($3::oid[]) WHERE $2 IS NULL
+	UNION ALL
 	SELECT r.prrelid FROM pg_publication p JOIN pg_publication_rel r ON r.prpubid = p.oid
 	WHERE $2 IS NULL AND p.pubname ~ ('^' || $1 || '_(all|inserts)[0-7]$')),
 missing AS (
 	SELECT c.*, lacks FROM publisher, pg_class c, LATERAL (SELECT CASE
-		WHEN NOT pg_has_role(publisher.name, c.relowner, 'USAGE')
-			OR NOT has_schema_privilege(publisher.name, c.relnamespace, 'USAGE') THEN 'publishing'
+		WHEN $3 IS NULL AND (NOT pg_has_role(publisher.name, c.relowner, 'USAGE')
+			OR NOT has_schema_privilege(publisher.name, c.relnamespace, 'USAGE')) THEN 'publishing'
 		WHEN NOT has_schema_privilege(c.relnamespace, 'USAGE') THEN 'schema'
 		WHEN c.relkind = 'r' AND NOT has_table_privilege(c.oid, 'SELECT') THEN 'select'
 		WHEN c.relkind = 'r' AND c.relrowsecurity AND row_security_active(c.oid) THEN 'bypass' END) l (lacks)

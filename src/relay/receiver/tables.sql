@@ -217,7 +217,7 @@ BEGIN
 	UPDATE kafka.relay_table t
 	SET description = received - '{attached_empty, missing_types, moved, moved_empty, succeeds, written}'::text[]
 			- '{altered_columns, guessed, is_placement, published_before, repeatable, snapshot, unattached}'::text[]
-			- 'xid' || notes,
+			- '{birth, xid}'::text[] || notes,
 		obstacle = reason, obstacle_hint = hint,
 		doubt = CASE WHEN received -> 'logged' = 'false' THEN NULL ELSE doubt END,
 		inserts_only = received ? 'inserts_only', source_bytes = NULL,
@@ -230,6 +230,7 @@ BEGIN
 	WHERE t."table" = known."table";
 	IF (reason, hint) IS DISTINCT FROM (known.obstacle, known.obstacle_hint)
 		OR received ? 'inserts_only' <> known.inserts_only
+		OR received -> 'publishing_hint' IS DISTINCT FROM known.description -> 'publishing_hint'
 		OR received -> 'spare_index' IS DISTINCT FROM known.description -> 'spare_index'
 		OR received -> 'generated_inputs' IS DISTINCT FROM known.description -> 'generated_inputs'
 		OR received -> 'unpublished' IS DISTINCT FROM known.description -> 'unpublished'

@@ -5,6 +5,9 @@
  * The slot must keep the changes that the relay's awaited standbys lack.  With "confirm": "kafka" it also keeps those
  * that Kafka lacks, so that a new relay can send them if this one is lost.
  *
+ * A relay whose claim is in Kafka confirms nothing until Kafka has shown that no other relay has got the slot since its
+ * last stream.
+ *
  * The second rule has an exception.  If the source invalidates the slot, changes are lost for certain, whereas those on
  * the relay's disk are lost only with that disk.  So above half of the source's max_slot_wal_keep_size the relay
  * confirms what its disk has: it "relies on its disk".  The other half is for the time that the source takes to release
@@ -134,6 +137,8 @@ tk_find_confirmable(XLogRecPtr durable)
 	(void) tk_read_relay_state(&state);
 	if (state.is_replaced)
 		tk_raise_replaced(tk_tapped_relay);
+	if (tk_tapped_relay->publications != NULL && !state.has_claim)
+		return confirmed;
 	durable = limit_to_standbys(durable, read_options(&confirms_kafka));
 	if (confirms_kafka)
 		durable = limit_to_kafka(&state, confirmed, durable,

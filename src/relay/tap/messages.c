@@ -170,7 +170,9 @@ pass_relation(StringInfo body, bool is_replayed)
 	StringInfoData rest = *body;
 	const LogicalRepRelation *relation = logicalrep_read_rel(&rest);
 
-	if (strcmp(relation->nspname, tk_tapped_relay->prefix) == 0 && strcmp(relation->relname, "message") == 0)
+	/* The user's publication may have a stranger's table of this name. */
+	if (tk_tapped_relay->publications == NULL && strcmp(relation->nspname, tk_tapped_relay->prefix) == 0 &&
+		strcmp(relation->relname, "message") == 0)
 	{
 		message_table = relation->remoteid;
 		return TK_APPLY;

@@ -49,7 +49,8 @@ PG_FUNCTION_INFO_V1(tk_relay_streamed_xid);
 
 /* The transactions that have written the table's catalog rows.  No row: the query doesn't see transaction $2 yet. */
 #define READ_WRITERS \
-	"SELECT concat(xmin, ARRAY(SELECT a.xmin FROM pg_attribute a WHERE attrelid = c.oid ORDER BY attnum)) " \
+	"SELECT concat(xmin, ARRAY(SELECT a.xmin FROM pg_attribute a WHERE attrelid = c.oid ORDER BY attnum), " \
+	"ARRAY(SELECT oid FROM pg_publication_rel WHERE prrelid = c.oid)) " \
 	"FROM pg_class c, pg_current_snapshot() s WHERE oid = $1 " \
 	"AND age($2::xid) > age(pg_snapshot_xmax(s)::xid) " \
 	"AND NOT EXISTS (SELECT FROM pg_snapshot_xip(s) x WHERE x::xid = $2)"

@@ -171,6 +171,17 @@ read_source_version(WalReceiverConn *conn)
 	return tk_text_at(tk_ask_walsender(conn, psprintf("SELECT %s.version()", tk_tapped_relay->prefix), 1), 0, 0);
 }
 
+/* The supervisor has the answer for a claim that is in Kafka, and asks anew for each stream (../handover.c). */
+static void
+refuse_if_replaced(void)
+{
+	TkRelayState state;
+
+	if (tk_read_relay_state(&state) && state.is_replaced)
+		tk_raise_replaced(tk_tapped_relay);
+	TK_SET_RELAY_STATE(has_claim, false);
+}
+
 /* The schema may be missing, or a stranger's.  Neither keeps the stream from flowing. */
 static bool
 check_objects(void *conn)
@@ -192,9 +203,11 @@ static WalRcvStreamOptions
 choose_options(const WalRcvStreamOptions *options)
 {
 	WalRcvStreamOptions chosen;
-	List	   *publications = list_copy(options->proto.logical.publication_names);
+	List	   *publications = NIL;
 	ListCell   *lc;
 
+	if (tk_tapped_relay->publications == NULL)
+		publications = list_copy(options->proto.logical.publication_names);
 	foreach(lc, tk_list_source_publications(tk_tapped_relay))
 		publications = list_append_unique(publications, makeString(lfirst(lc)));
 	memset(&chosen, 0, sizeof(chosen));
@@ -270,7 +283,9 @@ tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *options)
 				 errmsg("relay \"%s\" waits for the pipelines of the lost relay", tk_tapped_relay->name)));
 	chosen = choose_options(options);
 	(void) tk_ask_walsender(conn, tk_pin_walsender(timeout_ms), 1);
-	if ((error = tk_try_subtransaction(check_objects, conn)) != NULL &&
+	if (tk_tapped_relay->publications != NULL)
+		refuse_if_replaced();
+	else if ((error = tk_try_subtransaction(check_objects, conn)) != NULL &&
 		(error->sqlerrcode == ERRCODE_DUPLICATE_OBJECT || error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION))
 		ReThrowError(error);
 	if ((error = tk_try_subtransaction(make_failover_slot, conn)) != NULL)

@@ -185,15 +185,15 @@ map_to_copy(TkStreamedTable *table)
 		relation->nspname = get_namespace_name(get_rel_namespace(table->copy));
 		relation->relname = name;
 	}
-	else if (tk_is_backlog)
+	else if (tk_is_backlog || !OidIsValid(table->copy))
 	{
-		/* The TRUNCATE of a dropped table must neither fail nor empty a namesake.  This table has no rows. */
+		/* The TRUNCATE of a table without a copy must neither fail nor empty a namesake.  This table has no rows. */
 		relation->nspname = pstrdup(tk_tapped_relay->prefix);
 		relation->relname = "message";
 	}
 	find_changeable_types(table, relation);
 	tk_map_computed_columns(table->copy, relation, &table->computed, &table->uncertain);
-	if (tk_is_backlog && !table->fits_backlog)
+	if ((tk_is_backlog && !table->fits_backlog) || !OidIsValid(table->copy))
 		relation->natts = 0;
 	logicalrep_relmap_update(relation);
 }
