@@ -46,7 +46,8 @@ BEGIN
 					AND (d -> 'type' = jsonb_build_object('oid', r -> 'type')
 						OR (a.atttypid = (r ->> 'type')::oid AND a.atttypid < 10000))) IS NOT TRUE)
 			AND kafka.relay_list_hidden("table") = '{}' AND NOT description @? '$.reading.hidden[*]'
-			AND NOT keeps_rows AND NOT EXISTS (SELECT FROM kafka.relay_placement p WHERE p.source_oid = t.source_oid)
+			AND NOT keeps_rows AND NOT EXISTS (SELECT FROM kafka.relay_placement p WHERE p.source_oid = t.source_oid
+				OR description ? 'parents' AND p.source_oid = ANY (kafka.relay_list_copied_ancestry(ARRAY[t.source_oid])))
 			AND (description ? 'membership' AND NOT description ? 'inserts_only'
 					AND (description ? 'bound' OR NOT EXISTS (SELECT FROM pg_partitioned_table))
 				OR NOT kafka.relay_has_given_publications())
@@ -367,6 +368,7 @@ DECLARE
 	gone jsonb[];
 	was_dropped boolean;
 	ids oid[];
+	placed oid[];
 	is_changed boolean;
 	is_unsure boolean;
 	is_guess boolean;
@@ -411,14 +413,17 @@ BEGIN
 	END IF;
 	leaf.earlier := kafka.relay_inherit_lost(leaf.earlier, line.earlier, hidden);
 	inferred := kafka.relay_infer_table(relation, catalog, leaf.earlier, leaf.later, hidden);
-	is_changed := inferred <> leaf.earlier OR leaf.copy IS NULL OR waiting IS NOT NULL OR EXISTS (
+	ids := ARRAY(SELECT (d ->> 'oid')::oid FROM unnest(line.earlier) d);
+
+	-- The ATTACH of a partitioned table waits for the message of one of its leaves.
+	placed := ARRAY(SELECT source_oid FROM kafka.relay_placement WHERE source_oid = ANY (ids));
+	is_changed := inferred <> leaf.earlier OR leaf.copy IS NULL OR placed <> '{}' OR EXISTS (
 		-- Another partition's message may have shown a migration that the source has undone since.
 		SELECT FROM unnest(line.earlier, line.later) l (earlier, later),
 			kafka.relay_infer_ancestor(l.earlier, l.later, inferred, leaf.earlier, leaf.later) d
 		WHERE l.earlier ? 'reading' AND d -> 'oid' <> relation -> 'oid' AND EXISTS (
 			SELECT FROM unnest('{$.columns.name, $.columns.type, $.columns.typmod}'::jsonpath[]) part
 			WHERE jsonb_path_query_array(d, part) <> jsonb_path_query_array(l.earlier, part)));
-	ids := ARRAY(SELECT (d ->> 'oid')::oid FROM unnest(line.earlier) d);
 
 	-- A dropped table owes no masks.  In later messages a hidden column can only stand further left, and the tap
 	-- withholds the values at all those places.
@@ -443,7 +448,8 @@ BEGIN
 					|| jsonb_build_object('reading', kafka.relay_recall_reading(l.earlier, hidden))
 				FROM unnest(line.copies, line.earlier, line.later) l (copy, earlier, later),
 					kafka.relay_infer_ancestor(l.earlier, l.later, inferred, leaf.earlier, leaf.later) d
-				WHERE d -> 'oid' <> relation -> 'oid' AND (d <> l.earlier OR l.copy IS NULL))
+				WHERE d -> 'oid' <> relation -> 'oid'
+					AND (d <> l.earlier OR l.copy IS NULL OR (d ->> 'oid')::oid = ANY (placed)))
 			|| (whole - '{digest, empty}'::text[]
 				|| jsonb_build_object('reading', kafka.relay_recall_reading(leaf.earlier, hidden))),
 			ARRAY(SELECT t FROM jsonb_array_elements(catalog -> 'types') t WHERE t ->> 'is' = 'type'), hidden,

@@ -56,7 +56,8 @@ PG_FUNCTION_INFO_V1(tk_relay_streamed_xid);
 	"AND NOT EXISTS (SELECT FROM pg_snapshot_xip(s) x WHERE x::xid = $2)"
 
 #define READ_COPIES \
-	"SELECT string_agg(concat(copy, earlier - '{partitions, digest}'::text[], kafka.relay_list_hidden(copy)), '') " \
+	"SELECT string_agg(concat(copy, earlier - '{partitions, digest}'::text[], kafka.relay_list_hidden(copy), " \
+	"(SELECT placement FROM kafka.relay_placement WHERE source_oid = (earlier ->> 'oid')::oid)), '') " \
 	"FROM kafka.relay_list_line($1::jsonb, '{}') WHERE EXISTS (SELECT FROM pg_class WHERE oid = copy OFFSET 0)"
 
 /* A table whose last message has shown nothing new */

@@ -1,0 +1,67 @@
+# A relay sends each published change of a partitioned table as a change, also right after a migration of the whole tree.
+use strict;
+use warnings;
+
+use ManagedSource;
+use Test::More;
+use TransactionalKafka;
+
+my $source = new_source('source');
+my $relay  = new_relay('relay');
+
+query($source, <<'SQL');
+CREATE TABLE lent (id int CONSTRAINT lent_key PRIMARY KEY, v int) PARTITION BY RANGE (id);
+CREATE TABLE lent_0 PARTITION OF lent FOR VALUES FROM (0) TO (10);
+INSERT INTO lent VALUES (1, 0);
+CREATE TABLE deep (id int PRIMARY KEY, v int) PARTITION BY RANGE (id);
+CREATE TABLE deep_0 PARTITION OF deep FOR VALUES FROM (0) TO (10) PARTITION BY RANGE (id);
+CREATE TABLE deep_0_0 PARTITION OF deep_0 FOR VALUES FROM (0) TO (10);
+INSERT INTO deep VALUES (1, 0);
+SQL
+query($relay, "CALL kafka.create_relay('tr', " . quote(address_of($source)) . store_argument() . ')');
+create_pipeline($relay, 'tr', options => { include => 'public.(lent|deep)', topic_partitions => 1 });
+query($source, 'CREATE TABLE lent_10 PARTITION OF lent FOR VALUES FROM (10) TO (20); INSERT INTO lent VALUES (11, 0)');
+catch_up($relay);
+
+# Runs the statements before the relay can look at the source's catalog.
+sub run_unseen
+{
+	my @statements = @_;
+
+	query($relay, 'ALTER SUBSCRIPTION kafka_relay_tr DISABLE');
+	wait_until { !query($relay, 'SELECT count(pid) FROM pg_stat_subscription') } 'the end of the apply worker';
+	query($source, $_) foreach @statements;
+	query($relay, 'ALTER SUBSCRIPTION kafka_relay_tr ENABLE');
+	catch_up($relay);
+	return;
+}
+
+sub list_streamed
+{
+	my ($table) = @_;
+
+	return join ' ', map { "$_->{op}$_->{after}{id}" } grep { $_ && $_->{op} =~ /[cu]/ }
+	  map { value($_) } consume("tr.public.$table");
+}
+
+run_unseen('ALTER TABLE deep DETACH PARTITION deep_0', 'ALTER TABLE deep ATTACH PARTITION deep_0 FOR VALUES FROM (0) TO (10)',
+	'INSERT INTO deep VALUES (2, 0)', 'UPDATE deep SET v = 1 WHERE id = 1');
+is(list_streamed('deep'), 'c2 u1', 'the ATTACH of a partitioned table holds for the next change of its leaf');
+
+# COMMENT takes a lock that keeps ALTER PUBLICATION from adding or dropping a table.
+my $locker = open_session($source);
+my $expected = ' c11';
+foreach my $locked (q(pubname ~ '_all'), q(pubname ~ '_inserts'),
+	map { "oid IN (SELECT prpubid FROM pg_publication_rel WHERE prrelid = '$_'::regclass)" } qw(lent_0 lent_10))
+{
+	$locker->('BEGIN');
+	$locker->("COMMENT ON PUBLICATION $_ IS NULL")
+	  foreach split /\n/, query($source, "SELECT pubname FROM pg_publication WHERE $locked");
+	run_unseen('ALTER TABLE lent DROP CONSTRAINT lent_key; ALTER TABLE lent ADD CONSTRAINT lent_key PRIMARY KEY (id)',
+		'UPDATE lent SET v = v + 1');
+	$locker->('ROLLBACK');
+	$expected .= ' u1 u11';
+	is(' ' . list_streamed('lent'), $expected, "the updates after a new key are sent beside a lock where $locked");
+}
+
+done_testing();
