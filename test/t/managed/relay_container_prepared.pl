@@ -99,7 +99,7 @@ is(join("\n", @planned), query($container->{node}, q(SELECT kind || ': ' || reas
 
 my ($status, $script, $log) = $container->run_apart([qw(remove --yes)]);
 my ($revocation) = $log =~ /keeps its right to read.* run: (.*)/ or die $log;
-$source->safe_psql('postgres', "$script\n" . $revocation =~ s/ DROP ROLE.*//r);
+$source->safe_psql('postgres', "$script\n" . $revocation =~ s/ DROP ROLE [^;]*;//r);
 is(query($source, q(SELECT has_table_privilege('reader', 'shop.keyed', 'SELECT'))), 'f', 'remove says how the grants end');
 
 $container->kill_all;
