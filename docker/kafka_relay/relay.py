@@ -227,7 +227,8 @@ class RelayStep:
     def find_lost(self, conninfo: str) -> LostRelay | None:
         if not self.will_adopt(conninfo):
             return None
-        lost = LostRelay(self.session, self.wanted, conninfo, defaults.OF_RELAY | self.options, self.read_lost(conninfo))
+        lost = LostRelay(self.session, self.wanted, conninfo, defaults.OF_RELAY | self.options,
+                         self.read_lost(conninfo))
         self.old_defaults = lost.old_defaults
         self.present |= self.old_defaults
         return lost

@@ -36,6 +36,7 @@ CREATE TABLE kafka.relay_reading (
 	place bigint PRIMARY KEY,
 	heartbeat bigint NOT NULL,
 	snapshot text NOT NULL,
+	read_at pg_lsn,
 	kind text NOT NULL,
 	source_oid oid NOT NULL,
 	ancestry oid[] NOT NULL,
@@ -49,7 +50,8 @@ ALTER TABLE kafka.relay_reading ENABLE ROW LEVEL SECURITY;
 
 CREATE TABLE kafka.relay_streamed (
 	source_oid oid PRIMARY KEY,
-	xid bigint NOT NULL
+	xid bigint NOT NULL,
+	noted_at pg_lsn NOT NULL
 );
 COMMENT ON TABLE kafka.relay_streamed IS 'internal: what a relay''s readings of the catalog must not undo';
 ALTER TABLE kafka.relay_streamed ENABLE ROW LEVEL SECURITY;

@@ -457,9 +457,6 @@ take_notes(TkSource *source, TkRelay *relay)
 	slot = tk_source_query(source, "SELECT confirmed_flush_lsn FROM pg_replication_slots s WHERE slot_name = $1 "
 						   "AND database = current_database() AND wal_status <> 'lost' "
 						   "AND to_jsonb(s) ->> 'invalidation_reason' IS NULL", TK_ARGS(relay->prefix));
-
-	/* The backlog must end after the slot's position, even if the source is idle (receiver/adoption.sql). */
-	(void) tk_source_query(source, "SELECT pg_current_xact_id()", TK_NO_ARGS);
 	return tk_relay_query("SELECT $2, to_jsonb(ARRAY(SELECT n FROM jsonb_array_elements($1::jsonb -> 'notes') n "
 						  "WHERE ((n ->> 'until')::pg_lsn <= $2::pg_lsn) IS NOT TRUE))",
 						  TK_ARGS(relay->lost, tk_text_at(slot, 0, 0)));
@@ -506,9 +503,11 @@ tk_adopt_relay(TkRelay *relay)
 	follow_catalog(&catalog);
 	if (is_released)
 		notes = tk_text_at(tk_relay_query("SELECT kafka.relay_renumber_notes($1::jsonb)", TK_ARGS(notes)), 0, 0);
+
+	/* Equal positions stand for a missing slot.  But on an idle source an existing one can be at the end of the WAL. */
 	(void) tk_relay_query("SELECT kafka.relay_adopt($1::jsonb, $2::jsonb, $3::pg_lsn, $4::pg_lsn, $5 || '.' || $6, $7)",
 						  TK_ARGS(notes, shapes,
-								  psprintf(TK_LSN, LSN_FORMAT_ARGS(start)),
+								  psprintf(TK_LSN, LSN_FORMAT_ARGS(has_slot ? Min(start, described - 1) : start)),
 								  psprintf(TK_LSN, LSN_FORMAT_ARGS(described)),
 								  tk_text_at(system, 0, 0), timelines.present, timelines.file));
 	if (has_slot)

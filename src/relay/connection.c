@@ -496,6 +496,12 @@ tk_read_source_copy(TkSource *source, char *buffer, int size)
 	return filled;
 }
 
+bool
+tk_is_standby(TkSource *source)
+{
+	return tk_bool_at(tk_source_query(source, "SELECT pg_is_in_recovery()", TK_NO_ARGS), 0, 0);
+}
+
 const char *
 tk_name_source_cluster(TkSource *source)
 {
@@ -517,7 +523,7 @@ XLogRecPtr
 tk_create_source_slot(TkSource *source, const char *name, bool temporary)
 {
 	const char *create = psprintf(temporary ? "CREATE_REPLICATION_SLOT %s TEMPORARY LOGICAL pgoutput USE_SNAPSHOT" :
-								  PQserverVersion(source->conn) >= TK_FAILOVER_SLOT_VERSION ?
+								  PQserverVersion(source->conn) >= TK_FAILOVER_SLOT_VERSION && !tk_is_standby(source) ?
 								  "CREATE_REPLICATION_SLOT %s LOGICAL pgoutput (SNAPSHOT 'use', FAILOVER)" :
 								  "CREATE_REPLICATION_SLOT %s LOGICAL pgoutput USE_SNAPSHOT", name);
 	XLogRecPtr	position;

@@ -30,11 +30,15 @@ typedef void (*TkTick) (void);
 	"WHERE datname = current_database())"
 #define TK_NAME_SERVER "SELECT " TK_SERVER_NAME
 
+/* SQL for the position up to which the source's stream can go.  A standby decodes only what it has replayed. */
+#define TK_WAL_END "CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END"
+
 /* The connection is closed with the current memory context at the latest.  tick may be NULL. */
 extern TkSource *tk_connect_source(const char *conninfo, TkLogin login, bool replication, TkTick tick);
 extern void tk_close_source(TkSource *source);
 extern bool tk_is_source_open(const TkSource *source);
 extern int	tk_source_version(const TkSource *source);
+extern bool tk_is_standby(TkSource *source);
 extern int	tk_source_pid(const TkSource *source);
 
 /* Without arguments, sql may have several statements.  Returns the rows of the last query among them. */

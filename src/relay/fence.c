@@ -14,6 +14,8 @@
  * queries only prune pages.  A snapshot tells how many transactions have ended: xmax, less the running ones before it.
  * For example, 100:104:100,102 gives 102.
  *
+ * A standby can commit nothing, and needn't: its stream reaches all that it has replayed.
+ *
  * On Aurora the insert position need not be a position of the stream.  There a transaction with an empty logical
  * message commits, which flushes all earlier commits, and the flush position is the fence.
  */
@@ -36,7 +38,10 @@ enum
 static XLogRecPtr
 read_flush_position(TkSource *source)
 {
-	return tk_parse_lsn(tk_text_at(tk_source_query(source, "SELECT pg_current_wal_flush_lsn()", TK_NO_ARGS), 0, 0));
+	const char *query = "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() "
+	"ELSE pg_current_wal_flush_lsn() END";
+
+	return tk_parse_lsn(tk_text_at(tk_source_query(source, query, TK_NO_ARGS), 0, 0));
 }
 
 /*
@@ -50,7 +55,9 @@ tk_move_fence(TkFence *fence, TkSource *source, TkTextRows answer, int first, bo
 	XLogRecPtr	flushed = tk_parse_lsn(tk_text_at(answer, 0, first + FLUSHED));
 	bool		holds = next.ended == fence->ended;
 
-	if (tk_bool_at(answer, 0, first + IS_AURORA))
+	if (XLogRecPtrIsInvalid(flushed))	/* the source is a standby */
+		next.ended = -1;
+	else if (tk_bool_at(answer, 0, first + IS_AURORA))
 	{
 		if (holds)
 			return;

@@ -9,11 +9,19 @@
 
 #include "relay/connection.h"
 
+/*
+ * SQL for a position after all commits that the query's snapshot sees.  A standby shows a commit just before its replay
+ * position passes that record, so there the next record counts too, if one has arrived.
+ */
+#define TK_AFTER_SNAPSHOT \
+	"CASE WHEN pg_is_in_recovery() THEN (SELECT replayed + (pg_last_wal_receive_lsn() > replayed IS TRUE)::integer " \
+	"FROM pg_last_wal_replay_lsn() replayed) ELSE greatest(pg_current_wal_insert_lsn(), pg_current_wal_lsn()) END"
+
 /* The columns that a query at the source needs for a fence.  The positions are read after the query's snapshot. */
 #define TK_FENCE_COLUMNS \
 	"(SELECT pg_snapshot_xmax(s)::text::bigint - (SELECT count(*) FROM pg_snapshot_xip(s)) " \
-	"FROM pg_current_snapshot() s), pg_current_wal_insert_lsn(), pg_current_wal_flush_lsn(), " \
-	"to_regproc('aurora_version') IS NOT NULL"
+	"FROM pg_current_snapshot() s), " TK_AFTER_SNAPSHOT ", " \
+	"CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn() END, to_regproc('aurora_version') IS NOT NULL"
 
 /* The prefix of the empty logical messages that a fence needs on Aurora */
 #define TK_FENCE_PREFIX "transactional_kafka fence"

@@ -14,7 +14,7 @@ PG_FUNCTION_INFO_V1(tk_relay_inspect_source);
 
 /* "operations" has the bits TK_OP_*.  Version 14 has neither row filters nor column lists. */
 #define INSPECT \
-	"SELECT jsonb_build_object('database', current_database(), 'wal_end', pg_current_wal_lsn()) " \
+	"SELECT jsonb_build_object('database', current_database(), 'wal_end', " TK_WAL_END ") " \
 	"|| coalesce((SELECT jsonb_build_object('plugin', plugin, 'active', active, 'confirmed', confirmed_flush_lsn) " \
 	"FROM pg_replication_slots WHERE slot_name = $1 AND database = current_database()), '{}') " \
 	"|| coalesce((SELECT jsonb_build_object('some_tables', nullif(NOT puballtables, false), " \

@@ -7,6 +7,9 @@
  * which may take hours.  While it does, its position can only come after the present end of the WAL, so the gate moves
  * there and the stream goes on.  The result is checked all the same.
  *
+ * A standby doesn't show whether the creation still waits.  There the gate follows the end of the WAL as of the
+ * previous look, because a slot that was ready by then would have been reported since.
+ *
  * The supervisor supplies no rows during that wait, so a meeting can also be deferred.  Each further attempt waits
  * twice as long, because a source may always have a long transaction.
  */
@@ -34,10 +37,14 @@
  * whether anybody waits for the meeting's locks or snapshot.
  */
 #define LOOK_AT_READER \
-	"SELECT pg_current_wal_lsn(), " TK_FIND_AWAITED ", " \
+	"SELECT " TK_WAL_END ", " TK_FIND_AWAITED ", " \
 	"EXISTS (SELECT FROM pg_locks WHERE NOT granted AND $1 = ANY (pg_blocking_pids(pid)))"
 
 #define FIRST_ATTEMPT_MS 1000
+#define FIRST_ATTEMPT_ON_STANDBY_MS 35000
+
+/* A standby can take no transaction id, and has no locks that would tell when the older transactions have ended. */
+#define FIND_HORIZON "SELECT CASE WHEN pg_is_in_recovery() THEN '3' ELSE pg_current_xact_id() END"
 
 #define FIND_OLDER \
 	"SELECT " TK_NAME_TRANSACTION("pid", "gid") " " \
@@ -48,6 +55,7 @@
 
 static TkSource *reader = NULL;
 static bool creates_slot = false;
+static XLogRecPtr earlier_end;	/* of the source's WAL, at the previous look */
 static int64 look_due_us = 0;
 static int64 patience_us = 0;
 
@@ -86,11 +94,12 @@ tk_watch_meeting(void)
 	if (creates_slot && tk_text_at(look, 0, 1) != NULL)
 	{
 		tk_show_relay_wait(tk_now_us() >= patience_us ? tk_text_at(look, 0, 1) : NULL);
-		tk_set_gate(tk_parse_lsn(tk_text_at(look, 0, 0)));
+		tk_set_gate(tk_follows_standby() ? earlier_end : tk_parse_lsn(tk_text_at(look, 0, 0)));
+		earlier_end = tk_parse_lsn(tk_text_at(look, 0, 0));
 		if (deferral.due_us != 0 && tk_now_us() >= deferral.due_us)
 		{
-			strlcpy(deferral.horizon, tk_text_at(tk_source_query(tk_control, "SELECT pg_current_xact_id()",
-																 TK_NO_ARGS), 0, 0), sizeof(deferral.horizon));
+			strlcpy(deferral.horizon, tk_text_at(tk_source_query(tk_control, FIND_HORIZON, TK_NO_ARGS), 0, 0),
+					sizeof(deferral.horizon));
 			give_way(pid);
 		}
 	}
@@ -126,7 +135,8 @@ tk_meet_source(const TkRelay *relay)
 	tk_prove_server(reader, relay);
 	look_due_us = tk_deadline_in(TK_TICK_MS / 5);
 	patience_us = tk_deadline_in(PATIENCE_MS);
-	tk_set_gate(tk_parse_lsn(tk_text_at(tk_source_query(tk_control, "SELECT pg_current_wal_lsn()", TK_NO_ARGS), 0, 0)));
+	earlier_end = tk_parse_lsn(tk_text_at(tk_source_query(tk_control, "SELECT " TK_WAL_END, TK_NO_ARGS), 0, 0));
+	tk_set_gate(earlier_end);
 	creates_slot = true;
 	position = tk_create_source_slot(reader, psprintf("%s_%d", relay->prefix, tk_source_pid(reader)), true);
 	creates_slot = false;
@@ -145,9 +155,10 @@ attempt_meeting(void *arg)
 TkSource *
 tk_meet_or_defer(const TkRelay *relay)
 {
+	int64		first_ms = tk_follows_standby() ? FIRST_ATTEMPT_ON_STANDBY_MS : FIRST_ATTEMPT_MS;
 	ErrorData  *error;
 
-	deferral.due_us = tk_deadline_in(FIRST_ATTEMPT_MS << Min(deferral.count, 16));
+	deferral.due_us = tk_deadline_in(first_ms << Min(deferral.count, 16));
 	error = tk_try_subtransaction(attempt_meeting, (void *) relay);
 	if (error != NULL && deferral.horizon[0] == '\0')
 		ReThrowError(error);

@@ -15,10 +15,14 @@
 	"coalesce('the open transaction of process ' || " pid ", " \
 	"'the prepared transaction ' || quote_literal(" gid "), 'a prepared transaction')"
 
-/* Names the transaction for which the source's process $1 waits, or is null. */
+/*
+ * Names what the source's process $1 waits for while it creates a slot, or is null.  On a standby a slot always needs the
+ * primary's next record of its running transactions, which comes within 15 seconds of any write.
+ */
 #define TK_FIND_AWAITED \
-	"(SELECT " TK_NAME_TRANSACTION("nullif(blocker, 0)", "gid") " FROM unnest(pg_blocking_pids($1)) blocker " \
-	"LEFT JOIN (pg_prepared_xacts JOIN pg_locks ON transactionid = transaction) ON pid = $1 AND NOT granted LIMIT 1)"
+	"CASE WHEN pg_is_in_recovery() THEN 'the next pg_log_standby_snapshot() of the primary' " \
+	"ELSE (SELECT " TK_NAME_TRANSACTION("nullif(blocker, 0)", "gid") " FROM unnest(pg_blocking_pids($1)) blocker " \
+	"LEFT JOIN (pg_prepared_xacts JOIN pg_locks ON transactionid = transaction) ON pid = $1 AND NOT granted LIMIT 1) END"
 
 /*
  * Returns a connection whose transaction sees exactly what the apply worker has committed.  The worker waits at the

@@ -21,7 +21,7 @@
 	"|| coalesce($3::jsonb, '[]'))"
 
 #define READ_POSITIONS \
-	"SELECT pg_current_wal_lsn(), (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = $1)"
+	"SELECT " TK_WAL_END ", (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = $1)"
 
 #define LIST_CHANGES \
 	"SELECT * FROM kafka.relay_list_note_changes($4::jsonb, " TK_SETTINGS ", $5::jsonb, $6::jsonb, $7::pg_lsn, " \

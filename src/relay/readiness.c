@@ -56,7 +56,14 @@ PG_FUNCTION_INFO_V1(tk_relay_list_lost_in_kafka);
 	"current_setting('max_wal_senders')::int, " \
 	"(SELECT count(*) FROM pg_stat_replication)) n (slots, used_slots, senders, used_senders), LATERAL (VALUES " \
 	"(current_setting('server_version_num')::int < 140000, 'Its version is older than 14.', 'Upgrade the source.'), " \
-	"(pg_is_in_recovery(), 'It is a standby.', 'Connect to the primary.'), " \
+	"(pg_is_in_recovery() AND ($1::boolean OR current_setting('server_version_num')::int < 160000), " \
+	"'It is a standby.', 'Connect to the primary. A standby needs version 16, and the relay''s option \"publication\".'), " \
+	"(pg_is_in_recovery() AND NOT $1 AND current_setting('hot_standby_feedback') = 'off', " \
+	"'Its hot_standby_feedback is off, so a VACUUM on the primary would invalidate the slot.', " \
+	"'Set hot_standby_feedback = on, and reload the source.'), " \
+	"(pg_is_in_recovery() AND NOT $1 AND current_setting('primary_slot_name') = '', " \
+	"'It has no primary_slot_name, so the primary could invalidate the slot while the two are apart.', " \
+	"'Create a physical replication slot on the primary, name it in primary_slot_name, and reload the source.'), " \
 	"(current_setting('wal_level') <> 'logical' AND (current_setting('wal_level') <> 'replica' " \
 	"OR current_setting('server_version_num')::int < 190000), 'Its wal_level is not logical.', " \
 	"'Set wal_level = logical (rds.logical_replication = 1 at Amazon, cloudsql.logical_decoding = on at Google), " \
@@ -95,7 +102,7 @@ PG_FUNCTION_INFO_V1(tk_relay_list_lost_in_kafka);
 	"'At the source, set synchronized_standby_slots to ' || " \
 	"coalesce((SELECT quote_literal(string_agg(slot_name, ', ')) FROM standbys WHERE active), " \
 	"'the slot of the standby') || '. Name only standbys that you would promote, because the relay waits for each.')" \
-	") c (lacks, reason, hint) WHERE lacks AND EXISTS (TABLE standbys)"
+	") c (lacks, reason, hint) WHERE lacks AND EXISTS (TABLE standbys) AND NOT pg_is_in_recovery()"
 
 /* Every role can see the names of Patroni's sessions.  Its configuration is not in the database. */
 #define FIND_PATRONI "SELECT FROM pg_stat_activity WHERE application_name ~ '^Patroni( |$)'"

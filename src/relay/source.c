@@ -377,7 +377,7 @@ tk_check_installable(TkSource *source, const TkRelay *relay)
 {
 	const char *role = tk_find_limited_role(source, relay);
 
-	if (tk_bool_at(tk_source_query(source, "SELECT pg_is_in_recovery()", TK_NO_ARGS), 0, 0))
+	if (tk_is_standby(source))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("the source of relay \"%s\" is a standby", relay->name),

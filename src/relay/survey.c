@@ -17,12 +17,14 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
 #include "utils/memutils.h"
 
 #include "base/clock.h"
 #include "base/failpoint.h"
 #include "base/pg_compat.h"
 #include "relay/descriptions.h"
+#include "relay/fence.h"
 #include "relay/source.h"
 #include "relay/survey.h"
 #include "relay/trouble.h"
@@ -41,6 +43,10 @@
 
 /* The note on an excluded table must be renewed, even if no migration happens. */
 #define EXCLUDED_MS (3600 * 1000)
+
+/* A standby's snapshot stays the same when a transaction between its xmin and its xmax ends. */
+#define READ_MOMENT \
+	"SELECT s, concat(s, CASE WHEN pg_is_in_recovery() THEN " TK_AFTER_SNAPSHOT " END) FROM pg_current_snapshot() s"
 
 #define DELETE_DISCARDED "DELETE FROM kafka.relay_reading WHERE is_discarded RETURNING true"
 
@@ -80,6 +86,8 @@ typedef struct Survey
 	int64		latency_us;		/* of a query that costs nothing */
 	int64		pause_us;		/* until the next survey */
 	const char *snapshot;
+	const char *moment;			/* changes whenever a transaction ends at the source */
+	XLogRecPtr	read_at;		/* see receiver/readings.sql */
 	const char *checksum;
 	const char *versions;
 	const char *tables;			/* the stale ones, as an array of OIDs */
@@ -90,7 +98,7 @@ typedef struct Survey
 /* What the earlier surveys have left.  The texts are in TopMemoryContext, and NULL before the first survey. */
 static struct
 {
-	char	   *snapshot;		/* these two are NULL also after a new round has begun */
+	char	   *moment;			/* these two are NULL also after a new round has begun */
 	char	   *checksum;
 	char	   *versions;
 	char	   *known;			/* see receiver/survey.sql */
@@ -135,7 +143,7 @@ tk_begin_surveys(const TkRelay *relay)
 	if (relay->publications != NULL)
 		note_first_transaction();
 	(void) tk_relay_query("SELECT kafka.relay_discard_readings()", TK_NO_ARGS);
-	keep_text(&last.snapshot, NULL);
+	keep_text(&last.moment, NULL);
 	keep_text(&last.checksum, NULL);
 	TK_SET_RELAY_STATE(survey, true);
 }
@@ -182,11 +190,13 @@ static bool
 check_for_migration(Survey *survey)
 {
 	int64		begun_us = tk_now_us();
+	TkTextRows	present = tk_source_query(tk_control, READ_MOMENT, TK_NO_ARGS);
 
-	survey->snapshot = tk_text_at(tk_source_query(tk_control, "SELECT pg_current_snapshot()", TK_NO_ARGS), 0, 0);
+	survey->snapshot = tk_text_at(present, 0, 0);
+	survey->moment = tk_text_at(present, 0, 1);
 	survey->latency_us = tk_now_us() - begun_us;
 	survey->checksum = last.checksum;
-	if (is_same(last.snapshot, survey->snapshot))
+	if (is_same(last.moment, survey->moment))
 		return false;
 	begun_us = tk_now_us();
 	survey->checksum = read_checksum();
@@ -206,12 +216,13 @@ read_catalog(Survey *survey)
 	TkCatalogPart versions;
 	int64		begun_us;
 
+	survey->read_at = GetXLogInsertRecPtr();
 	(void) tk_source_query(tk_control, "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ", TK_NO_ARGS);
 	begun_us = tk_now_us();
 	versions = tk_read_versions(tk_control, survey->relay, NULL, types);
 	add_pause(survey, begun_us, VERSIONS_FACTOR);
 	survey->versions = versions.json;
-	if (!is_same(survey->snapshot, versions.snapshot))
+	if (!is_same(survey->moment, versions.snapshot))
 		survey->checksum = read_checksum();
 	survey->facts = find_stale(survey, survey->versions) ?
 		tk_read_facts(tk_control, survey->relay, survey->tables, survey->types) : NULL;
@@ -249,6 +260,10 @@ queue_reading(const Survey *survey, bool replaces_discarded)
 												psprintf(INT64_FORMAT, tk_last_heartbeat()),
 												replaces_discarded ? "true" : "false"));
 
+	if (tk_follows_standby())
+		(void) tk_relay_query("UPDATE kafka.relay_reading SET read_at = $1::pg_lsn WHERE heartbeat = $2::bigint",
+							  TK_ARGS(psprintf(TK_LSN, LSN_FORMAT_ARGS(survey->read_at)),
+									  psprintf(INT64_FORMAT, tk_last_heartbeat())));
 	keep_text(&last.known, tk_text_at(result, 0, 0));
 	return tk_bool_at(result, 0, 1);
 }
@@ -315,7 +330,7 @@ tk_survey_source(const TkRelay *relay, bool is_current)
 		(void) tk_relay_query("SELECT kafka.relay_forget_streamed($1::pg_snapshot)", TK_ARGS(survey.snapshot));
 	tk_relay_commit();
 
-	keep_text(&last.snapshot, survey.snapshot);
+	keep_text(&last.moment, survey.moment);
 	keep_text(&last.checksum, survey.checksum);
 	last.messages = state.messages;
 	plan_next_survey(&survey);

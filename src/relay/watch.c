@@ -60,11 +60,17 @@
 /* Gives a time as a TimestampTz. */
 #define AS_TIMESTAMP(time) "(extract(epoch FROM " time " - '2000-01-01 UTC') * 1000000)::bigint"
 
+/* The source has all commits up to this time.  A standby that lags, or has lost its primary, lacks the later ones. */
+#define COMPLETE_UNTIL \
+	"CASE WHEN pg_is_in_recovery() AND (pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn() " \
+	"OR NOT EXISTS (SELECT FROM pg_stat_wal_receiver)) " \
+	"THEN coalesce(pg_last_xact_replay_timestamp(), pg_postmaster_start_time()) ELSE now() END"
+
 #define ASK_FOR_STATE(claim, has_publications, is_replaced) \
 	"SELECT " claim ", " TK_SERVER_NAME ", " \
-	AS_TIMESTAMP("now()") ", " AS_TIMESTAMP("clock_timestamp()") ", " \
-	"pg_current_wal_lsn(), s.wal_status <> 'lost' AND to_jsonb(s) ->> 'invalidation_reason' IS NULL, s.active_pid, " \
-	"coalesce(pg_current_wal_lsn() - s.restart_lsn, -1), coalesce(s.safe_wal_size, -1), " has_publications ", " \
+	AS_TIMESTAMP(COMPLETE_UNTIL) ", " AS_TIMESTAMP("clock_timestamp()") ", " \
+	TK_WAL_END ", s.wal_status <> 'lost' AND to_jsonb(s) ->> 'invalidation_reason' IS NULL, s.active_pid, " \
+	"coalesce(" TK_WAL_END " - s.restart_lsn, -1), coalesce(s.safe_wal_size, -1), " has_publications ", " \
 	"current_setting('synchronous_standby_names') ~ '[*]', t.present = 2, t.disabled, " \
 	"current_setting('event_triggers', true) = 'off', standby.*, " \
 	"EXISTS (SELECT FROM pg_stat_get_activity(coalesce(s.active_pid, 0)) WHERE backend_start IS NOT NULL " \
@@ -72,7 +78,7 @@
 	is_replaced ", s.confirmed_flush_lsn, " \
 	"CASE WHEN s.safe_wal_size IS NULL THEN 0 ELSE greatest(1, pg_size_bytes(current_setting('wal_keep_size')), " \
 	"pg_size_bytes(current_setting('max_slot_wal_keep_size'))) END, " \
-	"set_config('application_name', $3, false), " TK_FENCE_COLUMNS " " \
+	"set_config('application_name', $3, false), pg_is_in_recovery(), " TK_FENCE_COLUMNS " " \
 	"FROM (SELECT count(*), min(evtname) FILTER (WHERE evtenabled <> 'A') FROM pg_event_trigger " \
 	"WHERE evtname IN ('kafka_relay_NAME_ddl', 'kafka_relay_NAME_sql')) t (present, disabled) " \
 	"LEFT JOIN pg_replication_slots s ON s.slot_name = 'kafka_relay_NAME' AND s.database = current_database() " \
@@ -90,7 +96,7 @@ enum
 {
 	CLAIM, SERVER, BEGUN_AT, CLOCK, POSITION, HAS_SLOT, SLOT_USER, RETAINED_WAL, WAL_UNTIL_LOST, HAS_PUBLICATIONS,
 	MAY_BE_SYNC, HAS_TRIGGERS, DISABLED_TRIGGER, ARE_TRIGGERS_OFF, AWAITED_STANDBY, IS_STANDBY_ACTIVE, SENDER_WORKS,
-	IS_REPLACED, CONFIRMED, WAL_LIMIT, APPLICATION, FENCE
+	IS_REPLACED, CONFIRMED, WAL_LIMIT, APPLICATION, IS_STANDBY, FENCE
 };
 
 TkSource   *tk_control = NULL;
@@ -101,6 +107,8 @@ static int64 heartbeat_due_us = 0;
 static int64 last_heartbeat = 0;
 static TkFence fence;
 static char fenced_server[TK_SERVER_NAME_MAX];
+static TimestampTz complete_until;	/* the time of the last heartbeat */
+static bool follows_standby = false;
 static bool is_intact = false;
 static bool has_objects = false;
 static bool has_triggers = false;
@@ -128,10 +136,17 @@ tk_begin_watch(const TkRelay *relay)
 	lacks_replication = false;
 	earlier_positions[0] = earlier_positions[1] = InvalidXLogRecPtr;
 	tk_control = tk_connect_source(relay->conninfo, relay->login, false, tk_serve_others);
-	if (tk_bool_at(tk_source_query(tk_control, "SELECT pg_is_in_recovery()", TK_NO_ARGS), 0, 0))
+	follows_standby = tk_is_standby(tk_control);
+	if (follows_standby && relay->publications == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
 				 errmsg("the source is a standby, and so is read-only")));
+}
+
+bool
+tk_follows_standby(void)
+{
+	return follows_standby;
 }
 
 int64
@@ -424,9 +439,21 @@ queue_heartbeat(TkTextRows answer, bool is_asked)
 		memset(&fence, 0, sizeof(fence));
 	strlcpy(fenced_server, server, sizeof(fenced_server));
 	tk_move_fence(&fence, tk_control, answer, FENCE, is_asked);
+	if (follows_standby)
+		heartbeat.at = Max(heartbeat.at, complete_until);
+	complete_until = heartbeat.at;
 	heartbeat.fence = fence.position;
 	heartbeat.claim = tk_int_at(answer, 0, CLAIM);
 	tk_queue_heartbeat(heartbeat, server);
+}
+
+/* The stream would go on by itself.  But only a new one learns the new timeline, and makes its slot a failover slot. */
+static void
+follow_promotion(void)
+{
+	follows_standby = false;
+	ereport(LOG, (errmsg("the source of relay \"%s\" was promoted, so the relay begins a new stream", watched->name)));
+	tk_stop_apply_worker(watched->subscription);
 }
 
 /*
@@ -453,6 +480,8 @@ tk_send_heartbeat(void)
 		asked_at = GetCurrentTimestamp();
 		answer = ask_for_state(&state);
 	}
+	if (follows_standby && !tk_bool_at(answer, 0, IS_STANDBY))
+		follow_promotion();
 	if (tk_now_us() >= position_due_us)
 	{
 		position_due_us = tk_deadline_in(TK_HEARTBEAT_MS);

@@ -58,4 +58,7 @@ extern bool tk_is_slot_invalidated(void);
 /* Says in the state slot_lost why the relay takes no new slot by itself.  NULL: nothing hinders it. */
 extern void tk_show_renewal_obstacle(const char *obstacle);
 
+/* Was the source a standby at the last heartbeat? */
+extern bool tk_follows_standby(void);
+
 #endif							/* TK_RELAY_WATCH_H */

@@ -32,6 +32,7 @@
 ##                           needless record or read; TK_ROUNDS (4), TK_ROWS (50,000) and TK_EVENTS=repack,upgrade
 ##   make operated-relay     a relay under load takes over from Debezium, and meets restarts, migrations, a new password
 ##                           and a failover (with micromamba); TK_ROWS sets the size of its large table (a million)
+##   make standby-source     a relay reads a standby under writers, through its restart and promotion (with micromamba)
 ##   make bounds             the test of large and many at full size (15 minutes, 10 GB of disk); smaller in "make
 ##                           check-all"
 ##   make suite              PostgreSQL's own regression tests in a database whose tables are all published, and its
@@ -94,7 +95,7 @@ OWN_GOALS = check check-more check-all times quick lint cassert updates stored-r
 	matrix packages suite failovers cluster kerberos patroni monitoring recipes chaos scenarios unit unit-programs \
 	simulate indent bench-short peers headline figures connectors frameworks applications neighbours citus \
 	debezium-1.9 kubernetes chart \
-	container demo-relay old-libcurl relayed-scenarios operated-relay sinks night year schema site help \
+	container demo-relay old-libcurl relayed-scenarios operated-relay standby-source sinks night year schema site help \
 	arm64 unsigned-char $(ONE_TEST)
 ifneq ($(filter $(OWN_GOALS),$(MAKECMDGOALS)),)
 
@@ -252,7 +253,11 @@ year:
 		test/check all tap managed/relay_year.pl
 
 operated-relay:
-	@test/run/operate
+	@TK_ROWS=$${TK_ROWS:-1000000} TK_TEST_LIMIT=7200 PG_TEST_TIMEOUT_DEFAULT=1800 PGCTLTIMEOUT=600 \
+		test/run/newer_source managed/relay_operated.pl
+
+standby-source:
+	@test/run/newer_source managed/relay_standby_source.pl managed/relay_publication.pl
 
 bench:
 	@test/setup/install bench && test/bench/run

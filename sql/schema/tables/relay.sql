@@ -108,6 +108,7 @@ CREATE TABLE kafka.relay_reading (
 	place bigint PRIMARY KEY,			-- the rows are followed in this order
 	heartbeat bigint NOT NULL,			-- the last one that was sent before; it names the reading
 	snapshot text NOT NULL,				-- of the source
+	read_at pg_lsn,					-- for a standby: the relay's WAL position before that snapshot
 	kind text NOT NULL,				-- table or type
 	source_oid oid NOT NULL,
 	ancestry oid[] NOT NULL,			-- that OID, and those of the table's ancestors
@@ -121,7 +122,8 @@ ALTER TABLE kafka.relay_reading ENABLE ROW LEVEL SECURITY;
 
 CREATE TABLE kafka.relay_streamed (
 	source_oid oid PRIMARY KEY,
-	xid bigint NOT NULL				-- the last transaction in which the stream has told of the table or type
+	xid bigint NOT NULL,				-- the last transaction in which the stream has told of the table or type
+	noted_at pg_lsn NOT NULL			-- the relay's WAL position at that time
 );
 COMMENT ON TABLE kafka.relay_streamed IS 'internal: what a relay''s readings of the catalog must not undo';
 ALTER TABLE kafka.relay_streamed ENABLE ROW LEVEL SECURITY;

@@ -178,12 +178,13 @@ SELECT 'table' || r.id, to_json(f) FROM reached r, LATERAL (
 
 		-- How the table has come to its name and place (../receiver/given_publications.sql).  No command but CREATE TABLE
 		-- writes the row of a system column.  RENAME and SET SCHEMA write that of the row type, and ATTACH, DETACH and
-		-- INHERIT those of all columns.
+		-- INHERIT those of all columns.  A standby doesn't know which command of a transaction has written a row.
 		(SELECT json_build_object('schema', n.oid::bigint, 'age', age(s.xmin), 'attached_by', i.writer,
 				'moved_by', (SELECT xmin FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid
 					AND refclassid = 'pg_namespace'::regclass LIMIT 1),
 				'named_age', least(age(y.xmin), age(n.writer), age(i.writer)),
-				'is_unchanged', y.xmin = s.xmin AND y.cmin = s.cmin AND EXISTS (SELECT FROM pg_attribute
+				'is_unchanged', NOT pg_is_in_recovery() AND y.xmin = s.xmin AND y.cmin = s.cmin AND EXISTS (
+					SELECT FROM pg_attribute
 					WHERE attrelid = c.oid AND attnum > 0 AND xmin = s.xmin AND (cmin = s.cmin OR i.writer IS NULL)))
 			FROM pg_attribute s, pg_type y, LATERAL (
 				SELECT (SELECT xmin FROM pg_inherits WHERE inhrelid = c.oid ORDER BY age(xmin) LIMIT 1)) i (writer)

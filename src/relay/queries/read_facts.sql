@@ -19,9 +19,12 @@ SELECT jsonb_build_object(
 	'encoding', getdatabaseencoding(),
 	'horizon', h.horizon,
 
+	'is_standby', pg_is_in_recovery(),
+
 	-- An open transaction that is older than the awaited horizon, and may have written to the table.  This comes before
-	-- the sizes, so that a table without such a writer and without blocks has lost no row.
-	'writer', CASE WHEN pg_snapshot_xmin(pg_current_snapshot()) < w.awaited THEN (
+	-- the sizes, so that a table without such a writer and without blocks has lost no row.  A standby shows no writers.
+	'writer', CASE WHEN pg_snapshot_xmin(pg_current_snapshot()) >= w.awaited OR w.awaited IS NULL THEN NULL
+		WHEN pg_is_in_recovery() THEN 'an open transaction of the primary' ELSE (
 		SELECT coalesce('the open transaction of process ' || min(l.pid),
 			format('the prepared transaction %L', min(p.gid)))
 		FROM pg_locks l LEFT JOIN pg_prepared_xact() p ON p.transaction = l.transactionid
@@ -184,5 +187,6 @@ FROM (SELECT oid, datname, datdba, datcollate, to_jsonb(b) AS fields FROM pg_dat
 		SELECT (known::text::bigint + age(known::xid))::text::xid8, quote_ident(current_user)::regrole::oid
 		FROM pg_snapshot_xmax(pg_current_snapshot()) known OFFSET 0) h (horizon, login)
 	CROSS JOIN greatest(wanted.published,
-		CASE WHEN current_setting('synchronous_standby_names') <> '' THEN coalesce($3::xid8, h.horizon) END) w (awaited)
+		CASE WHEN current_setting('synchronous_standby_names') <> '' AND NOT pg_is_in_recovery()
+			THEN coalesce($3::xid8, h.horizon) END) w (awaited)
 	LEFT JOIN pg_class c ON c.oid = wanted.id AND c.relkind = 'r'

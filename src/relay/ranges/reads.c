@@ -35,7 +35,7 @@
 	"SET LOCAL idle_in_transaction_session_timeout = '10s'; SET LOCAL enable_seqscan = off; " \
 	"SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL work_mem = '32MB'; " \
 	"SET LOCAL enable_tidscan = on; SET LOCAL enable_indexscan = on; SET LOCAL constraint_exclusion = off; " \
-	"LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; %s %s SELECT pg_current_snapshot()"
+	"LOCK TABLE ONLY %s IN ACCESS SHARE MODE NOWAIT; %s %s SELECT pg_current_snapshot(), pg_is_in_recovery()"
 
 /* The rollback undoes what code of the table's owner has set, before the next statement of this transaction. */
 #define FIND_BOUNDS "SAVEPOINT bounds; %s %s; ROLLBACK TO bounds"
@@ -110,6 +110,7 @@ begin_transaction(TkRead *read, const TkPlanChecks *checks, int applied)
 
 		read->took_ms = (begun_us - tk_now_us()) / 1000;
 		read->seen = DirectFunctionCall1(pg_snapshot_in, CStringGetDatum(tk_text_at(begun, 0, 0)));
+		read->is_of_standby = tk_bool_at(begun, 0, 1);
 		if (read->gaps != tk_count_applied_gaps())
 			tk_raise_changed();
 		if (tk_sees_applied(read->seen, applied))

@@ -26,6 +26,7 @@ typedef struct TkRead
 
 	/* What the source has answered */
 	Datum		seen;			/* its snapshot; 0: none yet */
+	bool		is_of_standby;	/* that snapshot lists no running transactions, and so claims to see too many */
 	const char *digests;
 	List	   *types;			/* of the table's columns, as OIDs */
 	const char *keys;

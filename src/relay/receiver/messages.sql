@@ -10,6 +10,7 @@
 --   at, server  the source's time and name
 --   claim       the number in the source's table "heartbeat", which an event trigger raises if a publication is altered
 --   position, witness, quiet_from   see ../tap/witness.c
+--   on_standby  the stream has begun on a standby
 --   proven      the history in which the tap has proved the stream (../tap/history.c)
 --
 -- Until version 2.0 a heartbeat was a message of the source, and the slot may still have some.  These have "at",

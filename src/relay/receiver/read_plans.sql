@@ -151,13 +151,16 @@ COMMENT ON FUNCTION kafka.relay_compose_premise(jsonb) IS 'internal: what a read
 
 -- Returns the way in which a table is read: see the head of this file.  The owner of the table's schema could give the
 -- table's name to a view, so the guard also serves against that role.  NULL: the login is the administrator, and lacks
--- the owner's rights.
+-- the owner's rights.  A standby can't create the guard, so there a login that is no superuser reads as an ordinary one.
 CREATE FUNCTION kafka.relay_choose_way(facts jsonb) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-	IF facts @> '{"login_has_owners_rights": true}' THEN
-		RETURN CASE WHEN facts @> '{"owner_has_logins_rights": true, "schema_has_logins_rights": true}'
-			THEN 'trusted' ELSE 'guarded' END;
+	IF facts @> '{"login_has_owners_rights": true, "owner_has_logins_rights": true, "schema_has_logins_rights": true}' THEN
+		RETURN 'trusted';
+	ELSIF facts @> '{"login_has_owners_rights": true}' THEN
+		IF NOT facts @> '{"is_standby": true}' OR (SELECT role IS NULL FROM kafka.relay) THEN
+			RETURN 'guarded';
+		END IF;
 	ELSIF facts @> '{"owner_has_logins_rights": true}' THEN
 		RETURN 'trusted';
 	END IF;
@@ -185,6 +188,9 @@ BEGIN
 	ELSIF way IS NULL THEN
 		obstacle := format('role %s lacks the rights of its owner %s', login ->> 'name',
 			facts #>> '{roles, owner, name}');
+	ELSIF way = 'guarded' AND facts @> '{"is_standby": true}' THEN
+		obstacle := format('a standby can''t keep code of its owner from the rights of role %s', login ->> 'name');
+		remedy := 'Let the relay log in with a role that is no superuser.';
 	ELSIF way = 'guarded' AND runner -> 'may_read' = 'false' THEN
 		obstacle := format('its owner %s may not read it', runner ->> 'name');
 	ELSIF facts -> 'forces_policies' = 'true' AND jsonb_build_array(login, runner) @> '[{"bypasses_policies": false}]'

@@ -13,6 +13,9 @@
 -- So kafka.relay_streamed has the last transaction in which the stream has told of a table or type.  If the snapshot
 -- doesn't see it, the rows for that tree of tables are discarded, and the next survey reads these tables again.
 --
+-- A standby's snapshot claims to see the transactions that are still running.  But a standby decodes only what its
+-- queries see.  So there a reading sees what the stream has brought before the reading began, and nothing else counts.
+--
 -- A row is "overdue" if its heartbeat has passed, or if it replaces a discarded one.  wait_for_relay() waits for those.
 
 -- Notes that the present transaction of the stream has told of these tables or types.
@@ -20,8 +23,9 @@ CREATE FUNCTION kafka.relay_note_streamed(ids oid[]) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
 	INSERT INTO kafka.relay_streamed
-	SELECT DISTINCT id, xid FROM unnest(ids) id, kafka.relay_streamed_xid() xid WHERE xid <> 0
-	ON CONFLICT (source_oid) DO UPDATE SET xid = excluded.xid;
+	SELECT DISTINCT id, xid, noted_at FROM unnest(ids) id, kafka.relay_streamed_xid() xid, pg_current_wal_insert_lsn() noted_at
+	WHERE xid <> 0
+	ON CONFLICT (source_oid) DO UPDATE SET xid = excluded.xid, noted_at = excluded.noted_at;
 END $$;
 COMMENT ON FUNCTION kafka.relay_note_streamed(oid[]) IS 'internal: protects what the stream brings from older readings';
 
@@ -39,25 +43,28 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_list_reported(jsonb) IS 'internal: the objects of a message in the stream';
 
 -- The stream has only the lower 32 bits of a transaction's id.  It stands for the id that is nearest to the snapshot.
-CREATE FUNCTION kafka.relay_sees_streamed(snapshot pg_snapshot, xid bigint) RETURNS boolean
-LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+CREATE FUNCTION kafka.relay_sees_streamed(snapshot pg_snapshot, read_at pg_lsn, streamed kafka.relay_streamed)
+RETURNS boolean LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
 	lowest bigint := greatest(pg_snapshot_xmax(snapshot)::text::bigint - 2147483648, 0);
 BEGIN
-	RETURN pg_visible_in_snapshot((lowest + ((xid - lowest) & 4294967295))::text::xid8, snapshot);
+	RETURN coalesce(streamed.noted_at < read_at,
+		pg_visible_in_snapshot((lowest + ((streamed.xid - lowest) & 4294967295))::text::xid8, snapshot));
 END $$;
-COMMENT ON FUNCTION kafka.relay_sees_streamed(pg_snapshot, bigint) IS 'internal: whether a snapshot sees a transaction';
+COMMENT ON FUNCTION kafka.relay_sees_streamed(pg_snapshot, pg_lsn, kafka.relay_streamed) IS
+'internal: whether a reading sees a transaction';
 
 -- Deletes the notes that no reading needs any more.  "snapshot" is that of the last survey.
 CREATE FUNCTION kafka.relay_forget_streamed(snapshot pg_snapshot) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	oldest pg_snapshot := (
-		SELECT r.snapshot::pg_snapshot FROM kafka.relay_reading r WHERE NOT is_discarded ORDER BY place LIMIT 1);
+	oldest record;
 BEGIN
+	SELECT r.snapshot::pg_snapshot AS seen, read_at INTO oldest FROM kafka.relay_reading r WHERE NOT is_discarded
+	ORDER BY place LIMIT 1;
 	DELETE FROM kafka.relay_streamed WHERE source_oid = ANY (ARRAY(
-		SELECT source_oid FROM kafka.relay_streamed WHERE kafka.relay_sees_streamed(coalesce(oldest, snapshot), xid)
-		FOR UPDATE SKIP LOCKED));
+		SELECT source_oid FROM kafka.relay_streamed s
+		WHERE kafka.relay_sees_streamed(coalesce(oldest.seen, snapshot), oldest.read_at, s) FOR UPDATE SKIP LOCKED));
 END $$;
 COMMENT ON FUNCTION kafka.relay_forget_streamed(pg_snapshot) IS 'internal: deletes old notes on the stream';
 
@@ -94,10 +101,11 @@ COMMENT ON FUNCTION kafka.relay_list_copied_ancestry(oid[]) IS
 CREATE FUNCTION kafka.relay_discard_outdated(reading bigint) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	seen pg_snapshot := (SELECT snapshot::pg_snapshot FROM kafka.relay_reading
-		WHERE heartbeat = reading AND NOT is_discarded ORDER BY place LIMIT 1);
 	outdated oid[] := kafka.relay_list_copied_ancestry(ARRAY(
-		SELECT source_oid FROM kafka.relay_streamed WHERE NOT kafka.relay_sees_streamed(seen, xid)));
+		SELECT s.source_oid FROM kafka.relay_streamed s, (
+			SELECT snapshot::pg_snapshot, read_at FROM kafka.relay_reading
+			WHERE heartbeat = reading AND NOT is_discarded ORDER BY place LIMIT 1) r
+		WHERE NOT kafka.relay_sees_streamed(snapshot, read_at, s)));
 	has_discarded boolean := false;
 BEGIN
 	WHILE outdated <> '{}' LOOP

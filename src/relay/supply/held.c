@@ -11,6 +11,9 @@
  * worker is locked out.  Then the rows are written into the WAL.  So no record has an older version of a row than an
  * earlier record, and none mixes two versions, however often the row is updated.
  *
+ * A standby doesn't tell which of these transactions S sees, so there the changes of all of them are applied.  One that
+ * S has seen takes a row back for a moment, and the following ones bring it up to date again.
+ *
  * A row that such a later change inserts, or moves into the range, is not added.  The pipeline gets that change, and
  * asks for the row if the change lacks a value.  After a TRUNCATE, a migration or a new doubt (../README) the rows are
  * discarded, and the read is repeated.
@@ -61,7 +64,7 @@ typedef struct Replay
 {
 	TkHeldRows *held;
 	Relation	copy;
-	Datum		seen;
+	Datum		seen;			/* 0: all changes are applied */
 	TkSupplyKey identity;		/* the columns by which a change names its row */
 	places_hash *places;		/* NULL: there was no change yet */
 	List	   *formulas;		/* of the copy's computed columns (TkFormula) */
@@ -264,7 +267,8 @@ apply_if_unseen(XLogReaderState *record, void *arg)
 	StringInfoData rest;
 
 	if (tk_open_passed_rows(record, &head, &rest) && head.kind != TK_PASSED_SUPPLY &&
-		head.file == replay->held->file && !tk_sees_transaction(replay->seen, head.source_xid) &&
+		head.file == replay->held->file &&
+		(replay->seen == (Datum) 0 || !tk_sees_transaction(replay->seen, head.source_xid)) &&
 		TransactionIdDidCommit(XLogRecGetXid(record)))
 		apply_change(replay, &rest);
 	MemoryContextSwitchTo(caller);
@@ -306,7 +310,7 @@ write_rows(Relation copy, const TkHeldRows *held, TkSupplyHead head, Datum seen)
 void
 tk_pass_held_rows(const TkRead *read, TkHeldRows *held, TkSupplyHead head)
 {
-	Replay		replay = {.held = held,.seen = read->seen};
+	Replay		replay = {.held = held,.seen = read->is_of_standby ? (Datum) 0 : read->seen};
 
 	tk_lock_out_supply(ExclusiveLock);
 	replay.copy = open_copy(read);

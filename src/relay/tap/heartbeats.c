@@ -45,7 +45,7 @@ describe_heartbeat(const TkHeartbeat *heartbeat)
 					 JsonEncodeDateTime(NULL, TimestampTzGetDatum(heartbeat->at), TIMESTAMPTZOID, NULL));
 	appendStringInfo(json, "%s, \"server\": ", tk_describe_witness(reached));
 	escape_json(json, tk_streaming_server);
-	appendStringInfoChar(json, '}');
+	appendStringInfoString(json, tk_streams_from_standby ? ", \"on_standby\": true}" : "}");
 	return json->data;
 }
 

@@ -10,6 +10,9 @@
  * of its stream, as "proven".  After a failover the new timeline must have branched off after the relay's position.
  * A relay of version 1.4 has confirmed more than it has stored, so the proof begins with the first such heartbeat.
  *
+ * A stream from a standby crosses timelines unseen, so its history may be outdated.  But a standby that still has its
+ * slot has taken back nothing, because pg_rewind and a new base backup remove all slots.
+ *
  * witness.c finds the one loss that positions and timelines don't show.
  */
 #include "postgres.h"
@@ -38,9 +41,11 @@
 /* A confirmation costs a flush of the relay's WAL, and maybe a transaction id. */
 #define CONFIRMATION_MS 500
 
+/* A standby's copy of the primary's slot can't be read. */
 #define FIND_SLOT \
-	"SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = 'kafka_relay_NAME' " \
-	"AND database = current_database() AND NOT pg_is_in_recovery()"
+	"SELECT confirmed_flush_lsn, pg_is_in_recovery()::text FROM pg_replication_slots s " \
+	"WHERE slot_name = 'kafka_relay_NAME' AND database = current_database() " \
+	"AND NOT (pg_is_in_recovery() AND to_jsonb(s) @> '{\"synced\": true}')"
 
 /* Where the source's present timeline has left the stored one */
 typedef struct Fork
@@ -113,9 +118,9 @@ refuse_shorter_wal(void)
 bool
 tk_prove_history(WalReceiverConn *conn, XLogRecPtr *confirmed)
 {
-	TkTextRows	slot = tk_ask_walsender(conn, tk_fill_in_prefix(tk_tapped_relay, FIND_SLOT), 1);
+	TkTextRows	slot = tk_ask_walsender(conn, tk_fill_in_prefix(tk_tapped_relay, FIND_SLOT), 2);
 	TkTextRows	present = tk_ask_walsender(conn, "IDENTIFY_SYSTEM", 4);
-	TkTextRows	stored = tk_relay_query("SELECT split_part(h, '.', 1), split_part(h, '.', 2) "
+	TkTextRows	stored = tk_relay_query("SELECT split_part(h, '.', 1), split_part(h, '.', 2), heartbeat ? 'on_standby' "
 										"FROM kafka.relay, jsonb_extract_path_text(heartbeat, 'proven') h "
 										"WHERE h IS NOT NULL", TK_NO_ARGS);
 	XLogRecPtr	position = replorigin_session_get_progress(false);
@@ -123,11 +128,19 @@ tk_prove_history(WalReceiverConn *conn, XLogRecPtr *confirmed)
 
 	history = psprintf("%s.%s", tk_text_at(present, 0, 0), fork.present);
 	*confirmed = slot_position = tk_parse_lsn(tk_text_at(slot, 0, 0));
-	if (slot.nrows == 0)
+	tk_streams_from_standby = tk_bool_at(slot, 0, 1);
+	if (slot.nrows == 0 || (tk_streams_from_standby && tk_tapped_relay->publications == NULL))
+	{
+		*confirmed = slot_position = InvalidXLogRecPtr;
 		return false;
+	}
+	if (tk_streams_from_standby && position > tk_parse_lsn(tk_text_at(present, 0, 2)))
+		ereport(ERROR,
+				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+				 errmsg("the source is a standby that has yet to replay what the relay has applied")));
 	if (stored.nrows > 0 && strcmp(tk_text_at(stored, 0, 0), tk_text_at(present, 0, 0)) != 0)
 		gap = "the source was upgraded, or is another cluster";
-	else if (stored.nrows > 0 && strcmp(fork.stored, fork.present) != 0)
+	else if (stored.nrows > 0 && strcmp(fork.stored, fork.present) != 0 && !tk_bool_at(stored, 0, 2))
 	{
 		if (tk_try_subtransaction(find_fork, &fork) != NULL || XLogRecPtrIsInvalid(fork.position))
 			gap = "the source's timeline is not known to continue the earlier one";

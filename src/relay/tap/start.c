@@ -152,7 +152,8 @@ static bool
 make_failover_slot(void *conn)
 {
 	const char *find = "SELECT slot_name FROM pg_replication_slots WHERE slot_name = 'kafka_relay_NAME' "
-	"AND database = current_database() AND NOT failover AND NOT active AND invalidation_reason IS NULL";
+	"AND database = current_database() AND NOT failover AND NOT active AND invalidation_reason IS NULL "
+	"AND NOT pg_is_in_recovery()";
 
 	if (walrcv_server_version(conn) >= TK_FAILOVER_SLOT_VERSION &&
 		tk_ask_walsender(conn, tk_fill_in_prefix(tk_tapped_relay, find), 1).nrows > 0)

@@ -46,6 +46,7 @@
 
 WalReceiverFunctionsType *tk_receiver = NULL;
 const char *tk_streaming_server = NULL;
+bool		tk_streams_from_standby = false;
 const TkRelay *tk_tapped_relay = NULL;
 bool		tk_is_backlog = false;
 TransactionId tk_streamed_xid = InvalidTransactionId;

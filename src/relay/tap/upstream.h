@@ -26,6 +26,7 @@ extern const TkRelay *tk_tapped_relay;
 
 /* TK_SERVER_NAME on the stream's connection */
 extern const char *tk_streaming_server;
+extern bool tk_streams_from_standby;	/* as of the stream's start */
 
 /* The source's id of the transaction that the worker applies */
 extern TransactionId tk_streamed_xid;

@@ -18,6 +18,7 @@
 #include "base/process.h"
 #include "base/subtransaction.h"
 #include "registry/read_rate.h"
+#include "relay/fence.h"
 #include "relay/ranges/applied.h"
 #include "relay/ranges/plans.h"
 #include "relay/ranges/reader.h"
@@ -56,7 +57,7 @@
 	"SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL constraint_exclusion = off; " \
 	"LOCK TABLE ONLY %s IN ACCESS SHARE MODE; %s %s " \
 	"SELECT r.*, snapshot, position, file FROM (SELECT snapshot, pg_relation_filenode(id) AS file, " \
-	"greatest(pg_current_wal_insert_lsn(), pg_current_wal_lsn()) AS position, " SEES_WRITER " AS sees_writer " \
+	TK_AFTER_SNAPSHOT " AS position, " SEES_WRITER " AS sees_writer " \
 	"FROM (VALUES (%u::oid, '%u'::xid)) t (id, writer), pg_current_snapshot() snapshot OFFSET 0) s " \
 	"LEFT JOIN LATERAL (SELECT * FROM (%s OFFSET 0) r WHERE sees_writer OFFSET 0) r ON true; ROLLBACK; %s"
 
