@@ -82,6 +82,7 @@ LANGUAGE plpgsql AS $$
 DECLARE
 	former text := (kafka_relay_NAME.find_membership(relid)).kind;
 	was_misplaced boolean;
+	is_stuck boolean;
 	marks jsonb;
 BEGIN
 	PERFORM kafka_relay_NAME.give_identity(relid) WHERE late;
@@ -89,6 +90,11 @@ BEGIN
 	was_misplaced := kafka_relay_NAME.is_misplaced(relid);
 	PERFORM kafka_relay_NAME.publish(relid, kafka_relay_NAME.choose_publication(relid)) WHERE was_misplaced;
 
+	-- If a table has lost its key, and can neither move nor borrow FULL, the stream still has each of its changes.  The
+	-- relay must go on passing them, because a later command that adds a key finds nothing to move.
+	is_stuck := was_misplaced AND NOT late AND former = 'all' AND (kafka_relay_NAME.find_membership(relid)).kind = 'all'
+		AND kafka_relay_NAME.is_misplaced(relid)
+		AND NOT EXISTS (SELECT FROM kafka_relay_NAME.list_loans(relid) WHERE is_ours);
 	marks := jsonb_build_object(
 		'empty', nullif(is_new AND kafka_relay_NAME.is_empty(relid), false),
 		'attached_empty', CASE WHEN NOT late AND kafka_relay_NAME.is_newly_attached(relid)
@@ -106,7 +112,8 @@ BEGIN
 	RETURN jsonb_strip_nulls(jsonb_build_object('oid', relid::bigint, 'xid', pg_current_xact_id(), 'marks', marks,
 		'late', nullif(late AND was_misplaced, false),
 		'awaits_identity', nullif(NOT late AND kafka_relay_NAME.choose_identity(relid) IS NOT NULL, false),
-		'publication', CASE WHEN was_misplaced THEN kafka_relay_NAME.state_publication(relid) END,
+		'publication', CASE WHEN was_misplaced AND is_stuck IS NOT TRUE
+			THEN kafka_relay_NAME.state_publication(relid) END,
 		'named', (SELECT jsonb_build_object('schema', n.nspname, 'name', c.relname)
 			FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 			WHERE c.oid = relid AND c.relhassubclass AND NOT late AND kafka_relay_NAME.find_age(c.xmin) <= 0 LIMIT 1),

@@ -49,19 +49,25 @@ run_unseen('ALTER TABLE deep DETACH PARTITION deep_0', 'ALTER TABLE deep ATTACH 
 is(list_streamed('deep'), 'c2 u1', 'the ATTACH of a partitioned table holds for the next change of its leaf');
 
 # COMMENT takes a lock that keeps ALTER PUBLICATION from adding or dropping a table.
-my $locker = open_session($source);
-my $expected = ' c11';
-foreach my $locked (q(pubname ~ '_all'), q(pubname ~ '_inserts'),
-	map { "oid IN (SELECT prpubid FROM pg_publication_rel WHERE prrelid = '$_'::regclass)" } qw(lent_0 lent_10))
+my $locker   = open_session($source);
+my $expected = 'c11';
+
+sub replace_key_beside_locks
 {
+	my ($kind, $name) = @_;
+
 	$locker->('BEGIN');
-	$locker->("COMMENT ON PUBLICATION $_ IS NULL")
-	  foreach split /\n/, query($source, "SELECT pubname FROM pg_publication WHERE $locked");
+	$locker->("COMMENT ON PUBLICATION kafka_relay_tr_$kind$_ IS NULL") foreach 0 .. 7;
 	run_unseen('ALTER TABLE lent DROP CONSTRAINT lent_key; ALTER TABLE lent ADD CONSTRAINT lent_key PRIMARY KEY (id)',
 		'UPDATE lent SET v = v + 1');
 	$locker->('ROLLBACK');
-	$expected .= ' u1 u11';
-	is(' ' . list_streamed('lent'), $expected, "the updates after a new key are sent beside a lock where $locked");
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return is(list_streamed('lent'), $expected .= ' u1 u11', "the updates after a new key are sent if $name");
 }
+
+replace_key_beside_locks('all',     'the partitions can not leave their publications');
+replace_key_beside_locks('inserts', 'the partitions can enter no other publication');
+query($source, 'CREATE PUBLICATION theirs FOR TABLE lent');
+replace_key_beside_locks('all', "another publication also keeps the partitions from borrowing FULL");
 
 done_testing();
