@@ -15,7 +15,8 @@ def list_defaults(form: Options) -> Options:
     return {name: each["default"] for name, each in form["properties"].items() if "default" in each}
 
 
-OF_RELAY = list_defaults(SCHEMA["properties"]["source"]["anyOf"][0])
+SOURCE = SCHEMA["properties"]["source"]["anyOf"][0]
+OF_RELAY = list_defaults(SOURCE)
 OF_PIPELINE = list_defaults(SCHEMA["definitions"]["pipeline"])
 
 

@@ -14,7 +14,7 @@ from .permission import Objection
 from .pipeline import CONNECTOR
 from .problems import Problem, format_message, log, refuse_key
 from .session import Facts, Session, SqlProblem
-from .settings import OF_TAKEOVER, SOURCE_KEYS, Relay, Settings
+from .settings import OF_TAKEOVER, Relay, Settings
 from .volume import has_access
 
 # A plan shows these options of a new relay also if they have their defaults.
@@ -50,7 +50,7 @@ def print_script(session: Session, relay: Relay, role: str, options: Options) ->
 
 
 def check_options(session: Session, relay: Relay) -> list[Problem]:
-    """The extension's error quotes the options, so each name is first tried without its value."""
+    """The extension's error quotes the options, so the value of an unknown key never reaches it."""
     def find_error(options: Options) -> Problem | None:
         try:
             with session.transaction():
@@ -64,8 +64,8 @@ def check_options(session: Session, relay: Relay) -> list[Problem]:
     problems = []
     for key, value in relay.given.items():
         place = relay.node.get_members("source")[key].place
-        if error := find_error({key: None}):
-            problems.append(refuse_key(place, key, [*SOURCE_KEYS, *defaults.OF_RELAY]))
+        if key not in defaults.SOURCE["properties"]:
+            problems.append(refuse_key(place, key, defaults.SOURCE["properties"]))
         elif error := find_error({key: value}):
             problems.append(error.at(place))
     return problems
