@@ -294,7 +294,8 @@ class RoundWithRelay(Round):
         self.note_causes(scenario)
         lines = "\n".join(re.findall(rf"^.*\b{scenario.schema}\..*", self.relay.log, re.MULTILINE))
         scenario.is_copied_again = 'relay "generated" has copied table' in lines
-        if scenario.is_copied_again and not (scenario["new_values"] or scenario["misplaced"]):
+        has_other_labels = "rename_label" in scenario.features  # the text of stored rows changes outside the stream
+        if scenario.is_copied_again and not (scenario["new_values"] or scenario["misplaced"] or has_other_labels):
             scenario.failures.append(("needless copy", "no statement has changed rows outside the stream"))
         warned = {kind for kind, pattern in LOGGED_WARNINGS.items() if re.search(f"WARNING: .*{pattern}", lines)}
         theirs, ours = (changes.list_changes(scenario, self.list_topics(each, scenario), self.reader,

@@ -145,7 +145,7 @@ COMMENT ON FUNCTION kafka.relay_infer_columns(jsonb, jsonb, jsonb, jsonb, text[]
 
 -- Returns "earlier" itself if the message shows nothing new.  A table that was dropped since has no "later".  For the
 -- guess, its columns that have kept their names are taken for the same, or only those of the key if a hidden column has
--- lost its name.
+-- lost its name.  But no column moves behind a younger one: if (id, note, day) becomes (id, day, note), note is new.
 CREATE FUNCTION kafka.relay_infer_table(relation jsonb, catalog jsonb, earlier jsonb, later jsonb, hidden text[])
 RETURNS jsonb LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -159,8 +159,12 @@ DECLARE
 BEGIN
 	later := coalesce(later, jsonb_build_object('dropped', true,
 		'last_column', (earlier -> 'last_column')::integer + cardinality(names),
-		'columns', ARRAY(SELECT c FROM jsonb_array_elements(earlier -> 'columns') c
-			WHERE c ->> 'name' = ANY (CASE WHEN hidden <@ (names || computed) THEN names ELSE key END))));
+		'columns', ARRAY(
+			SELECT c FROM (
+				SELECT c, min(place) OVER (ORDER BY c -> 'number' DESC) = place AS is_in_order
+				FROM jsonb_array_elements(earlier -> 'columns') c, array_position(names, c ->> 'name') place
+				WHERE c ->> 'name' = ANY (CASE WHEN hidden <@ (names || computed) THEN names ELSE key END)) kept
+			WHERE is_in_order ORDER BY c -> 'number')));
 	inferred := kafka.relay_replace_columns(earlier - 'doubted',
 		kafka.relay_infer_columns(relation, catalog, earlier, later, hidden));
 	inferred := kafka.relay_take_expressions(inferred, earlier, later);

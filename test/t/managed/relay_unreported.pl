@@ -81,6 +81,10 @@ my %cases = (
 	gone => [ $users, $hide,
 		[ q(ALTER TABLE T DROP note; ALTER TABLE T RENAME email TO note; INSERT INTO T VALUES (1, 'secret')),
 			'DROP TABLE T' ], 'c {id:1,note:UNKNOWN}' ],
+	# The key must not be taken for the column that has had its place, which the filter doesn't use.
+	gone_readded => [ '(a int, id int PRIMARY KEY, b int)', { where => 'id > 1' },
+		[ 'ALTER TABLE T DROP a; ALTER TABLE T ADD a int; INSERT INTO T VALUES (1, 5, 5), (2, 0, 0)', 'DROP TABLE T' ],
+		'c {a:0,b:0,id:2}' ],
 	tree => [ "$users $tree; CREATE TABLE T_2 (email text, note text, id int NOT NULL);
 			ALTER TABLE T ATTACH PARTITION T_2 FOR VALUES IN (2)", $hide,
 		[ q(ALTER TABLE T RENAME email TO mail; ALTER TABLE T ADD v int; INSERT INTO T VALUES (2, 'n', 'secret', 2),
