@@ -387,8 +387,8 @@ replace_lost_slot(const TkRelay *relay, TkSource *creator, TkSource *source)
 {
 	if (relay->publications == NULL)
 		(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.keep_notes($1, to_jsonb(ARRAY(SELECT body -> 'note' "
-						 "FROM kafka_relay_NAME.message WHERE NOT body ? 'until' "
-						 "UNION SELECT '{\"is\": \"new_slot\"}')))", TK_ARGS(relay->id));
+							 "FROM kafka_relay_NAME.message WHERE NOT body ? 'until' "
+							 "UNION SELECT '{\"is\": \"new_slot\"}')))", TK_ARGS(relay->id));
 	tk_drop_source_slot(source, relay);
 	publish_tables(source, relay);
 	return tk_read_catalog_at_new_slot(relay, creator, source);
@@ -504,7 +504,7 @@ tk_adopt_relay(TkRelay *relay)
 	if (is_released)
 		notes = tk_text_at(tk_relay_query("SELECT kafka.relay_renumber_notes($1::jsonb)", TK_ARGS(notes)), 0, 0);
 
-	/* Equal positions stand for a missing slot.  But on an idle source an existing one can be at the end of the WAL. */
+	/* Equal positions stand for a missing slot, but an idle source's slot can be at the end of the WAL. */
 	(void) tk_relay_query("SELECT kafka.relay_adopt($1::jsonb, $2::jsonb, $3::pg_lsn, $4::pg_lsn, $5 || '.' || $6, $7)",
 						  TK_ARGS(notes, shapes,
 								  psprintf(TK_LSN, LSN_FORMAT_ARGS(has_slot ? Min(start, described - 1) : start)),

@@ -26,7 +26,7 @@ struct TkComputedRows
 	copy_data_source_cb read;
 	MemoryContext context;
 	MemoryContext row_context;
-	Relation	copy;			/* open only from the first row to the last, because a rewrite refuses an open table */
+	Relation	copy;			/* open only during the rows, because a rewrite refuses an open table */
 	CopyFromState input;
 	StringInfoData line;		/* the present row, of which the bytes before the cursor have been returned */
 	bool		has_ended;

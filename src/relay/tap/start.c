@@ -287,7 +287,7 @@ tk_start_stream(WalReceiverConn *conn, const WalRcvStreamOptions *options)
 	if (tk_tapped_relay->publications != NULL)
 		refuse_if_replaced();
 	else if ((error = tk_try_subtransaction(check_objects, conn)) != NULL &&
-		(error->sqlerrcode == ERRCODE_DUPLICATE_OBJECT || error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION))
+			 (error->sqlerrcode == ERRCODE_DUPLICATE_OBJECT || error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION))
 		ReThrowError(error);
 	if ((error = tk_try_subtransaction(make_failover_slot, conn)) != NULL)
 		ereport(WARNING,

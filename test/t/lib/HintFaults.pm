@@ -9,7 +9,8 @@ use Exporter qw(import);
 our @EXPORT_OK = qw(list_faults list_incomplete);
 
 # All other functions of the extension need arguments.
-my $of_relay   = qr/ask_for_rights|describe_progress|discard_readings|receive|stamp_notes/;
+my $of_relay   = qr/ask_for_rights|describe_progress|discard_readings|list_searched_places|place_notes|receive
+  |stamp_notes/x;
 my $needs_none = qr/check_failover|relay_$of_relay|rotate_key|stat_reset|wait_for/;
 
 # Returns the statements that can't be typed as they stand. A value that only the user knows is written <like this>.

@@ -273,8 +273,9 @@ subtest 'null restores the defaults of the options of a relay' => sub {
 		is($read->($option) || $documented, $documented, "null restores $option");
 	}
 
-	# Only create_relay() takes the first two, and managed/relay_aws_login.pl has a source for "login".
-	is("@unchanged", 'adopt allow_publications login', 'each other option has taken another value');
+	# Only create_relay() takes "adopt", "allow_publications" and a first "publication". managed/relay_aws_login.pl has a
+	# source for "login".
+	is("@unchanged", 'adopt allow_publications login publication', 'each other option has taken another value');
 	$_->stop foreach $relay, $source;
 };
 
