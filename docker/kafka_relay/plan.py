@@ -233,7 +233,7 @@ class Plan:
 
     def extend_hint(self, row: CheckRow) -> str | None:
         if (self.trial.has_valid_relay and row.item.startswith("table ")
-                and not self.settings.relay.options.get("set_replica_identity")
+                and not any(map(self.settings.relay.options.get, ("set_replica_identity", "publication")))
                 and row.item.removeprefix("table ") in self.trial.preview.keyless):
             return f'{row.hint} "set_replica_identity: true" below "source" gives all such tables a replica identity.'
         if row.item == "erasure" and row.kind != "left_topics":

@@ -237,7 +237,8 @@ def mend_unsent(w: Warned) -> list[Step]:
         return [Step("Create the topic, or remove the cause of the refusal. The pipeline then sends the table's rows "
                      "by itself."), w.set_table("Or choose another topic", "topic", "<topic>")]
     if w.copy.inserts_only and not w.is_sent:
-        return [Step(w.hint), Step('"set_replica_identity: true" below "source" does that for all such tables.')]
+        return [Step(w.hint), Step('"set_replica_identity: true" below "source" does that for all such tables, unless '
+                                   'the relay reads a publication of yours.')]
     if w.lacks_column:
         return [w.dismiss("Use ordinary columns at the source. Or let consumers compute these values, and dismiss "
                           "the warning")]

@@ -36,6 +36,19 @@
 	"jsonb_extract_path(facts, 'table' || id) t, jsonb_extract_path(t, 'publishing') p " \
 	"WHERE p ? 'publishing_hint' ORDER BY 1"
 
+/* Takes the facts too.  The hint for a table with an obstacle has its GRANT. */
+#define LIST_PUBLISHED \
+	"SELECT ARRAY(SELECT id FROM CAST($1 AS jsonb) facts, unnest(kafka.relay_list_wanted(facts)) id " \
+	"WHERE NOT facts #> ARRAY['table' || id, 'publishing'] ? 'publishing_obstacle')"
+
+/* Takes an answer of kafka.relay_ask_for_rights() and the tables that it was for.  Also returns the other tables. */
+#define EXPLAIN_RIGHT \
+	"SELECT reason, hint, array_remove($2::oid[], ($1::jsonb ->> 'oid')::oid) " \
+	"FROM kafka.relay_explain_missing_right($1::jsonb) WHERE $1::jsonb ? 'oid'"
+
+/* Each missing right takes a round trip, so only so many are named. */
+#define NAMED_RIGHTS 20
+
 const char *
 tk_find_unfit_publication(TkSource *source, const TkRelay *relay, const char **hint)
 {
@@ -79,12 +92,37 @@ tk_check_given_publications(TkSource *source, const TkRelay *relay)
 				 errhint("Repeat the call in a minute, while the relay and its pipelines run.")));
 }
 
+/* Warns of the tables that the relay's role can't read.  readiness.c reports a role that can't replicate. */
+static void
+review_rights(TkSource *source, const TkRelay *relay, const char *tables)
+{
+	const char *query = tk_text_at(tk_relay_query("SELECT kafka.relay_ask_for_rights()", TK_NO_ARGS), 0, 0);
+
+	for (int i = 0; i < NAMED_RIGHTS; i++)
+	{
+		const char *answer = tk_text_at(tk_source_query(source, query, TK_ARGS(relay->prefix, NULL, tables)), 0, 0);
+		TkTextRows	missing = {0};
+
+		if (answer != NULL)
+			missing = tk_relay_query(EXPLAIN_RIGHT, TK_ARGS(answer, tables));
+		if (missing.nrows == 0)
+			return;
+		ereport(WARNING,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("%s", tk_text_at(missing, 0, 0)),
+				 errhint("%s", tk_text_at(missing, 0, 1))));
+		tables = tk_text_at(missing, 0, 2);
+	}
+}
+
 void
 tk_review_given_publications(TkSource *source, const TkRelay *relay)
 {
 	TkTextRows	unwritable = tk_source_query(source, LIST_UNWRITABLE, TK_ARGS(relay->publications));
-	TkTextRows	incomplete = tk_relay_query(LIST_INCOMPLETE, TK_ARGS(tk_read_all_facts(source, relay, "{}")));
+	const char *facts = tk_read_all_facts(source, relay, "{}");
+	TkTextRows	incomplete = tk_relay_query(LIST_INCOMPLETE, TK_ARGS(facts));
 
+	review_rights(source, relay, tk_text_at(tk_relay_query(LIST_PUBLISHED, TK_ARGS(facts)), 0, 0));
 	for (int i = 0; i < unwritable.nrows; i++)
 		ereport(WARNING,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

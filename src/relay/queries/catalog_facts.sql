@@ -182,6 +182,7 @@ SELECT 'table' || r.id, to_json(f) FROM reached r, LATERAL (
 		(SELECT json_build_object('schema', n.oid::bigint, 'age', age(s.xmin), 'attached_by', i.writer,
 				'moved_by', (SELECT xmin FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid
 					AND refclassid = 'pg_namespace'::regclass LIMIT 1),
+				'unread_by', CASE WHEN NOT has_table_privilege(c.oid, 'SELECT') THEN current_user END,
 				'named_age', least(age(y.xmin), age(n.writer), age(i.writer)),
 				'is_unchanged', NOT pg_is_in_recovery() AND y.xmin = s.xmin AND y.cmin = s.cmin AND EXISTS (
 					SELECT FROM pg_attribute

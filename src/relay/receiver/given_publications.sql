@@ -67,7 +67,7 @@ COMMENT ON FUNCTION kafka.relay_list_routes(jsonb, jsonb) IS 'internal: the ways
 
 -- Returns the hint for a table of which the publications lack these operations.  A publication of updates makes the
 -- UPDATEs of a table without a replica identity fail, so such a table first gets one.  A partitioned table with a
--- primary key is added as a whole, so that its later partitions come by themselves.
+-- primary key is added as a whole, so that its later partitions come by themselves.  The relay must also read the table.
 CREATE FUNCTION kafka.relay_propose_adding(facts jsonb, t jsonb, lacking text[], has_identity boolean) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -79,14 +79,17 @@ DECLARE
 		SELECT p FROM jsonb_array_elements(facts #> '{source, publications}') p
 		WHERE p -> 'has_all' = 'false' AND p -> 'operations' ?& lacking
 		ORDER BY jsonb_array_length(p -> 'operations'), p ->> 'name' LIMIT 1);
-	identity text := CASE WHEN NOT has_identity AND coalesce(fitting -> 'operations' ?| '{update, delete}', true)
-		THEN format('ALTER TABLE %s REPLICA IDENTITY FULL; ', name) END;
+	first text := concat(
+		CASE WHEN t #>> '{origin, unread_by}' IS NOT NULL
+			THEN format('GRANT SELECT ON %I.%I TO %I; ', t ->> 'schema', t ->> 'name', t #>> '{origin, unread_by}') END,
+		CASE WHEN NOT has_identity AND coalesce(fitting -> 'operations' ?| '{update, delete}', true)
+			THEN format('ALTER TABLE %s REPLICA IDENTITY FULL; ', name) END);
 BEGIN
 	IF fitting IS NOT NULL THEN
-		RETURN format('At the source, run %sALTER PUBLICATION %I ADD TABLE ONLY %s.', identity, fitting ->> 'name', name);
+		RETURN format('At the source, run %sALTER PUBLICATION %I ADD TABLE ONLY %s.', first, fitting ->> 'name', name);
 	END IF;
 	RETURN format('At the source, run %sCREATE PUBLICATION %I FOR TABLE ONLY %s. Then add that name to the relay''s '
-		'option "publication".', identity, left(facts #>> '{source, publications, 0, name}', 55) || '_changes', name);
+		'option "publication".', first, left(facts #>> '{source, publications, 0, name}', 55) || '_changes', name);
 END $$;
 COMMENT ON FUNCTION kafka.relay_propose_adding(jsonb, jsonb, text[], boolean) IS
 'internal: how a table gets into the user''s publication';
@@ -114,7 +117,9 @@ BEGIN
 	IF narrowing IS NOT NULL THEN
 		RETURN jsonb_build_object('memberships', '[]'::jsonb, 'publishing', jsonb_build_object(
 			'publishing_obstacle', format('publication %I has a row filter or a column list for it', narrowing),
-			'publishing_hint', format('Unless another subscriber needs that, run this at the source: '
+			'publishing_hint', format('To send the table, first give each pipeline''s options "columns" and "where" what '
+				'the publication hides. Then run this at the source, which reveals all rows and columns to each '
+				'subscriber of the publication: '
 				'ALTER PUBLICATION %1$I DROP TABLE ONLY %2$I.%3$I; ALTER PUBLICATION %1$I ADD TABLE ONLY %2$I.%3$I.',
 				narrowing, t ->> 'schema', t ->> 'name')));
 	ELSIF NOT routes ? 'insert' THEN

@@ -12,7 +12,7 @@
 -- needs to publish them.  The answer is JSON, or null if no right is missing:
 --
 --   lacks       "replication", or of one table "publishing", "schema", "select" or "bypass"
---   table, schema, owner, is_forced   of that table; the first two are quoted
+--   oid, table, schema, owner, is_forced   of that table; its names are quoted
 --   version     the source's
 --   reader, publisher                 how each of them stands to the table's owner
 CREATE FUNCTION kafka.relay_ask_for_rights() RETURNS text LANGUAGE sql STABLE RETURN $query$
@@ -40,7 +40,7 @@ SELECT jsonb_build_object('lacks', 'replication', 'reader', jsonb_build_object('
 WHERE $2 IS NULL AND NOT EXISTS (SELECT FROM pg_roles WHERE rolname = session_user AND (rolreplication OR rolsuper)
 	OR rolname = 'rds_replication' AND pg_has_role(oid, 'MEMBER'))
 UNION ALL
-SELECT jsonb_build_object('lacks', lacks, 'table', c.oid::regclass, 'schema', relnamespace::regnamespace,
+SELECT jsonb_build_object('lacks', lacks, 'oid', c.oid, 'table', c.oid::regclass, 'schema', relnamespace::regnamespace,
 	'owner', relowner::regrole, 'owner_name', pg_get_userbyid(relowner), 'is_forced', relforcerowsecurity,
 	'version', version) || (
 		SELECT jsonb_object_agg(part, jsonb_build_object('name', quote_ident(rolname), 'inherits', rolinherit,
@@ -103,7 +103,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		THEN format('let the relay log in as %s: on the relay, CALL kafka.alter_relay(%L, source => '
 			'''<connection string>'')', facts #>> '{publisher, name}', r.name)
 		ELSE 'give the role all rights of the table''s owner by ' || kafka.relay_compose_grant(facts, 'reader') END)
-	FROM kafka.relay r,
+	FROM (SELECT coalesce((SELECT name FROM kafka.relay), '<relay>')) r (name),
 		jsonb_to_record(facts -> 'reader') reader (name text, has_owner_as_member boolean, would_be_locked_out boolean)
 $$;
 COMMENT ON FUNCTION kafka.relay_propose_bypass(jsonb) IS 'internal: the hint for a table with row-level security';

@@ -158,7 +158,6 @@ find_needed_columns(TkStreamedTable *table)
 	MemoryContextSwitchTo(caller);
 }
 
-/* An adopted slot's backlog is older than the descriptions, which therefore don't tell the numbers of its columns. */
 bool
 tk_needs_large_values(const TkStreamedChange *change)
 {
@@ -166,7 +165,7 @@ tk_needs_large_values(const TkStreamedChange *change)
 	uint64		state[lengthof(table->needed_in)];
 
 	if (likely(change->unknown == NULL) || change->kind != LOGICAL_REP_MSG_UPDATE || !table->is_supplied ||
-		table->uncertain != NULL || tk_is_backlog || !tk_may_read_values(table->id))
+		table->uncertain != NULL || !tk_may_read_values(table->id))
 		return false;
 	state[0] = table->generation;
 	state[1] = SharedInvalidMessageCounter;
@@ -458,13 +457,14 @@ has_described_file(const Read *read)
 	return read->at_source.file == (Oid) tk_int_at(read->columns, 0, 2);
 }
 
+/* An adopted slot's backlog is older than the described file, so there only the row's xmin can rule out a rewrite. */
 static bool
 has_exact_values(const Update *update)
 {
 	const Read *read = update->read;
 	bool		is_own_version = tk_int_at(read->at_source.rows, update->row, TK_VALUES_WRITER) == tk_streamed_xid;
 
-	if (!has_described_file(read))
+	if (!has_described_file(read) || (tk_is_backlog && !is_own_version))
 		return false;
 	for (;;)
 	{

@@ -167,10 +167,22 @@ CREATE TABLE keyless (n int);
 INSERT INTO a VALUES (1, 1); INSERT INTO b TABLE a; INSERT INTO c TABLE a; INSERT INTO keyless VALUES (1);
 CREATE PUBLICATION cdc FOR TABLE a;
 CREATE PUBLICATION "in's" FOR TABLE c WITH (publish = 'insert');
+CREATE TABLE narrow (LIKE a INCLUDING ALL);
+REVOKE pg_read_all_data FROM reader;
+GRANT USAGE ON SCHEMA listed TO reader;
+ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO reader;
 SQL
+query($source, 'ALTER PUBLICATION cdc ADD TABLE listed.narrow (id)') if $source->pg_version >= 15;
 my $messages = try_sql($relay, create_call(q({"publication": ["cdc", "in''s"]}), q(, include => 'listed\..*')));
 like($messages, qr/table listed.b is not copied, because the source does not publish it/, 'a missing table is named');
 like($messages, qr/does not publish its updates and deletes/, 'so is one whose changes the publications lack');
+like($messages, qr/first give each pipeline's options "columns" and "where" what the publication hides/,
+	'the hint for a column list says what it would reveal') if $source->pg_version >= 15;
+my @grants = sort $messages =~ /WARNING:  role reader may not read table \S+\nHINT:  At the source, run (.*)\.$/mg;
+is(join('; ', @grants), 'GRANT SELECT ON listed.a TO reader; GRANT SELECT ON listed.c TO reader',
+	'each published table that the role cannot read is named');
+query($source, $_) foreach @grants, 'DROP TABLE listed.narrow';
+wait_until { query($relay, q(SELECT to_regclass('listed.narrow'))) eq '' } 'the survey';
 create_pipeline($relay, 'gp', options => { include => '.*', topic_partitions => 1 });
 is(list_warnings(), 'listed.b=not_sent listed.c=not_sent listed.keyless=not_sent', 'both have warnings');
 

@@ -61,6 +61,9 @@ CREATE TABLE moved (id int PRIMARY KEY);
 CREATE SCHEMA other;
 CREATE TABLE other.log (id int PRIMARY KEY);
 INSERT INTO users VALUES (1, 'secret');
+CREATE TABLE docs (id int PRIMARY KEY, n int, body text);
+ALTER TABLE docs ALTER body SET STORAGE EXTERNAL;
+INSERT INTO docs VALUES (1, 0, repeat('x', 3000));
 CREATE PUBLICATION cdc FOR ALL TABLES;
 SQL
 my $first = new_relay('first');
@@ -118,11 +121,13 @@ is(list_rows($first, 'public.users'), 'r {id:1} c {id:2} c {id:3}', '... which g
 await_notes($source);
 lose_relay($first, $source, comes_back => 1);
 query($source, q(INSERT INTO users VALUES (4, 'secret'); INSERT INTO other.moved VALUES (1);
-	INSERT INTO other.log VALUES (1); TRUNCATE other.log));
+	INSERT INTO other.log VALUES (1); TRUNCATE other.log; UPDATE docs SET n = 1));
 my $heir = adopt($source);
 relay_becomes($heir, qr/^running\|/, 'a successor finds the notes');
 is(list_rows($heir, 'public.users'), 'r {id:1} c {id:2} c {id:3} c {id:4}', 'it sends the rest once, with the lost mask');
 is(list_rows($heir, 'other.moved'), 'c {id:1}', 'it keeps a table that was renamed out of the patterns');
+is(list_rows($heir, 'public.docs') =~ s/x{3000}/X/gr, 'r {body:X,id:1,n:0} u {body:X,id:1,n:1}',
+	'it reads the large value of an UPDATE from before its time');
 ok(!logged($heir, qr/leaves out changes/), "it doesn't miss the changes of unwanted tables");
 await_notes($source);
 is(list_writers($topic), query($heir, 'SELECT id FROM kafka.relay'), "its notes replace the lost relay's");
