@@ -212,7 +212,8 @@ class RoundWithRelay(Round):
             (state, reason), = self.relay.main.query("SELECT state, reason FROM kafka.relays")
             stalls.append(state in ("failed", "slot_lost") or state == "incomplete" and "event trigger" not in reason)
             if all(stalls):
-                raise PipelineStopped(f"the relay is {state}: {reason}")
+                statements = re.findall(r"CONTEXT:  (SQL statement .*)", self.read_relay_log())  # they name the schema
+                raise PipelineStopped("; ".join([f"the relay is {state}: {reason}", *statements[-1:]]))
             self.relay.look_after_pipeline()
             return self.relay.main.value("SELECT kafka.wait_for_relay('generated', '5s')") == "t"
 

@@ -43,12 +43,23 @@ COMMENT ON FUNCTION kafka.relay_keep_streamed_columns(jsonb, jsonb, text[]) IS
 'internal: the columns of a new table that its first Relation message has';
 
 -- Returns the earlier columns and key of a partition that the source has dropped: those of its root's copy.
-CREATE FUNCTION kafka.relay_inherit_columns(earlier_root jsonb) RETURNS jsonb
-LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
-	SELECT jsonb_object_agg(key, value) FROM jsonb_each(earlier_root)
-	WHERE key IN ('columns', 'last_column', 'named_types', 'primary_key')
+--
+-- An attached table may have had them in another order, which the "names" of its message then show.  But the root's
+-- columns may also have exchanged their names.  So that order counts only if no "hidden" column can have been renamed.
+CREATE FUNCTION kafka.relay_inherit_columns(earlier_root jsonb, later_root jsonb, names text[], hidden text[])
+RETURNS jsonb LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_object_agg(key, value) || coalesce((
+			SELECT jsonb_build_object('last_column', count(*), 'columns',
+				jsonb_agg(c || jsonb_build_object('number', place) ORDER BY place))
+			FROM kafka.relay_list_columns(earlier_root) own, unnest(names) WITH ORDINALITY n (name, place),
+				kafka.relay_find_column(earlier_root, 'name', to_jsonb(name)) c
+			WHERE names <> own AND names @> own AND names <@ own
+				AND coalesce(later_root -> 'steady', '[]') @> (kafka.relay_recall_reading(earlier_root, hidden) -> 'hidden')
+			HAVING count(*) > 0), '{}')
+	FROM jsonb_each(earlier_root) WHERE key IN ('columns', 'last_column', 'named_types', 'primary_key')
 $$;
-COMMENT ON FUNCTION kafka.relay_inherit_columns(jsonb) IS 'internal: the columns of a dropped partition';
+COMMENT ON FUNCTION kafka.relay_inherit_columns(jsonb, jsonb, text[], text[]) IS
+'internal: the columns of a dropped partition';
 
 -- Creates the copies of the tables whose row types a message's columns have, if they have none yet.  For example, after
 -- CREATE TABLE history (old_row orders) the first row of history may come before that of orders.

@@ -265,7 +265,9 @@ BEGIN
 	ELSIF copy IS NULL THEN
 		SELECT * INTO root FROM kafka.relay_list_line(earlier -> 'parents' -> 0, catalog) LIMIT 1;
 		IF earlier ? 'bound' AND later IS NULL AND root.copy IS NOT NULL THEN
-			earlier := earlier || kafka.relay_inherit_columns(root.earlier);
+			earlier := earlier || kafka.relay_inherit_columns(root.earlier, root.later,
+				CASE WHEN id = catalog #> '{relation, oid}' THEN kafka.relay_list_columns(catalog -> 'relation') END,
+				kafka.relay_list_hidden(root.copy));
 		ELSIF earlier ? 'bound' AND root.earlier -> 'columns' <> root.later -> 'columns' THEN
 			earlier := earlier - '{primary_key, identity_index}'::text[]
 				|| jsonb_strip_nulls(jsonb_build_object('primary_key', root.earlier -> 'primary_key'))

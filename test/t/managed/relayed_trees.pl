@@ -48,6 +48,11 @@ run_unseen('ALTER TABLE deep DETACH PARTITION deep_0', 'ALTER TABLE deep ATTACH 
 	'INSERT INTO deep VALUES (2, 0)', 'UPDATE deep SET v = 1 WHERE id = 1');
 is(list_streamed('deep'), 'c2 u1', 'the ATTACH of a partitioned table holds for the next change of its leaf');
 
+run_unseen('CREATE TABLE deep_10 (v int, id int NOT NULL)', 'ALTER TABLE deep ATTACH PARTITION deep_10 DEFAULT',
+	'INSERT INTO deep VALUES (13, 7)', 'DROP TABLE deep_10');
+ok(scalar(grep { / c null \{"id":13,"v":7\}/ } list_changes('tr.public.deep')),
+	'a partition with another order of columns is sent, although it was dropped unseen');
+
 # COMMENT takes a lock that keeps ALTER PUBLICATION from adding or dropping a table.
 my $locker   = open_session($source);
 my $expected = 'c11';
