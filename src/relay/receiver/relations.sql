@@ -200,6 +200,15 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_is_explained(jsonb, jsonb, jsonb) IS 'internal: whether an inference is exact';
 
+-- Returns a description with the primary key of another table of its tree.
+CREATE FUNCTION kafka.relay_take_key(description jsonb, other jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT jsonb_strip_nulls(description || jsonb_build_object('primary_key', other -> 'primary_key', 'columns',
+		ARRAY(SELECT CASE WHEN other -> 'primary_key' -> 'columns' @> (c -> 'name') THEN c || '{"not_null": true}'
+			ELSE c END FROM jsonb_array_elements(description -> 'columns') c)))
+$$;
+COMMENT ON FUNCTION kafka.relay_take_key(jsonb, jsonb) IS 'internal: a description with the key of a relative';
+
 -- Only commands on an ancestor can alter inherited columns.  These have the same names in the whole tree at any time,
 -- but other numbers.  The message of another leaf may have brought the ancestor up to date already.
 CREATE FUNCTION kafka.relay_infer_ancestor(earlier jsonb, later jsonb, leaf jsonb, earlier_leaf jsonb, later_leaf jsonb)
@@ -226,9 +235,7 @@ BEGIN
 	IF is_partitioned AND (inferred ? 'primary_key' OR earlier -> 'columns' = '[]')
 		AND inferred -> 'primary_key' IS DISTINCT FROM leaf -> 'primary_key'
 	THEN
-		inferred := jsonb_strip_nulls(inferred || jsonb_build_object('primary_key', leaf -> 'primary_key', 'columns',
-			ARRAY(SELECT CASE WHEN leaf -> 'primary_key' -> 'columns' @> (c -> 'name') THEN c || '{"not_null": true}'
-				ELSE c END FROM jsonb_array_elements(inferred -> 'columns') c)));
+		inferred := kafka.relay_take_key(inferred, leaf);
 	END IF;
 	RETURN CASE WHEN inferred = earlier THEN earlier
 		ELSE kafka.relay_take_expressions(inferred, earlier, later)
@@ -276,6 +283,11 @@ BEGIN
 		IF earlier ? 'bound' AND root.earlier IS NOT NULL THEN
 			earlier := earlier - 'computed' || kafka.relay_inherit_computed(root.earlier, root.later, later);
 		END IF;
+	ELSIF waiting -> 'link' ? 'bound' AND NOT earlier ?| '{primary_key, inserts_only}' THEN
+		-- ATTACH has given the table its parent's key, which a message with REPLICA IDENTITY FULL doesn't show.
+		earlier := coalesce((
+			SELECT kafka.relay_take_key(relay_list_line.earlier, parent.description) FROM kafka.relay_table parent
+			WHERE source_oid = (waiting #>> '{link, parents, 0}')::oid AND parent.description ? 'primary_key'), earlier);
 	END IF;
 	RETURN NEXT;
 END $$;

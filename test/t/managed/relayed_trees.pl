@@ -53,6 +53,12 @@ run_unseen('CREATE TABLE deep_10 (v int, id int NOT NULL)', 'ALTER TABLE deep AT
 ok(scalar(grep { / c null \{"id":13,"v":7\}/ } list_changes('tr.public.deep')),
 	'a partition with another order of columns is sent, although it was dropped unseen');
 
+run_unseen('CREATE TABLE deep_20 (id int NOT NULL, v int)', 'INSERT INTO deep_20 VALUES (20, 0)',
+	'ALTER TABLE deep ATTACH PARTITION deep_20 FOR VALUES FROM (20) TO (30)', 'ALTER TABLE deep_20 REPLICA IDENTITY FULL',
+	'DELETE FROM deep WHERE id = 20');
+is_deeply([ grep { / d \{"id":20,"v":0\}/ } list_changes('tr.public.deep') ], ['{"id":20} d {"id":20,"v":0} null'],
+	"the first delete of an attached table with FULL has its parent's key");
+
 # COMMENT takes a lock that keeps ALTER PUBLICATION from adding or dropping a table.
 my $locker   = open_session($source);
 my $expected = 'c11';
