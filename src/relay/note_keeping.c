@@ -14,11 +14,13 @@
 #include "relay/notes_topic.h"
 #include "relay/source.h"
 
-/* $2: the notes, or null for those that the source has.  $3: further notes, or null. */
-#define KEEP_AT_SOURCE \
-	"SELECT kafka_relay_NAME.keep_notes($1, coalesce($2::jsonb, to_jsonb(ARRAY(SELECT body -> 'note' " \
-	"FROM kafka_relay_NAME.message WHERE NOT body ? 'until' AND body #>> '{note, is}' <> 'released'))) " \
-	"|| coalesce($3::jsonb, '[]'))"
+/* $2: the notes.  $3: further notes, or null. */
+#define KEEP_AT_SOURCE "SELECT kafka_relay_NAME.keep_notes($1, $2::jsonb || coalesce($3::jsonb, '[]'))"
+
+/* Only this query needs SELECT on the table, which a source may have revoked. */
+#define READ_AT_SOURCE \
+	"SELECT to_jsonb(ARRAY(SELECT body -> 'note' FROM kafka_relay_NAME.message " \
+	"WHERE NOT body ? 'until' AND body #>> '{note, is}' <> 'released'))"
 
 #define READ_POSITIONS \
 	"SELECT " TK_WAL_END ", (SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = $1)"
@@ -74,6 +76,8 @@ tk_keep_notes(TkSource *source, const TkRelay *relay, const char *notes, const c
 {
 	if (relay->publications != NULL)
 		return keep_in_kafka(source, relay, notes, more, tick);
+	if (notes == NULL)
+		notes = tk_text_at(tk_ask_source(source, relay, READ_AT_SOURCE, TK_NO_ARGS), 0, 0);
 	return tk_bool_at(tk_ask_source(source, relay, KEEP_AT_SOURCE, TK_ARGS(relay->id, notes, more)), 0, 0);
 }
 
