@@ -88,9 +88,10 @@ my %values = (
 	'kafka.relay_doubt_kind' => sub { one_of("'refill'", "'none'") },
 	oid => sub { one_of('0', '1417', '1418', '4294967295') },
 	'oid[]' => sub { one_of(map { "'$_'::oid[]" } '{}', '{0}', '{NULL}', '{{1417},{4294967295}}') },
+	pg_snapshot => sub { one_of("'1:1:'", "'10:20:10,14,15'", 'pg_current_snapshot()') },
 	cstring => sub { "'" . random_json(0) . "'" });
 
-foreach my $type (qw(kafka.pipeline kafka.relay_heir kafka.relay_supply kafka.relay_table))
+foreach my $type (map { "kafka.$_" } qw(pipeline relay relay_heir relay_streamed relay_supply relay_table relay_type))
 {
 	$values{$type} = sub { "jsonb_populate_record(NULL::$type, '" . random_json(0) . "')" };
 }
