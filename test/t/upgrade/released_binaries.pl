@@ -637,6 +637,8 @@ sub update_from
 	has_objects_of_new_installation($node, 'postgres', "a database that was updated from $version");
 	if ($version ge '1.2')
 	{
+		# The reason of a kept mask is not stored, so it has the words of today's library.
+		$warnings =~ s/the mask that a rule gave column ("\w+") under a former name/the mask that column $1 had before/g;
 		is(query($node, $list_warnings), $warnings, "the warnings of $version stay as they are");
 		continue_state_of_1_2($node, $tag);
 	}

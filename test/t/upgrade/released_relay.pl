@@ -999,7 +999,7 @@ END
 	like($plan, qr/^0: (?!.*set by SQL)(?:.*\n)?Nothing would change/s, 'the plan has no change');
 	is(join(' ', sort keys %{ { map { $_ => 1 } $plan =~ /earlier release .*?value: (\w+)/g } }),
 		$version ge '2.0' ? 'computed_columns'
-		: 'auto_delete children compact_topics computed_columns generated_columns set_replica_identity',
+		: 'auto_delete children compact_topics computed_columns generated_columns set_replica_identity toast',
 		'the plan lists the old defaults');
 	$container->health_becomes(qr/^0: healthy/, 'the container is healthy');
 	$container->kill_all;
