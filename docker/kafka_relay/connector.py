@@ -83,16 +83,19 @@ def choose_resource(resources: list[yaml.Node], origin: str, pipeline: str) -> y
     return (named or connectors)[0]
 
 
-def list_publications(text: str) -> list[str]:
-    """Returns the values of publication.name in any format. A translation needs the relay, and so comes too late."""
+def list_values(text: str, name: str) -> list[str]:
+    """Returns the values of a property in any format. A translation needs the relay, and so comes too late."""
     settings = re.sub(r"(?m)^[ \t\f]*[#!].*", "", text)
-    return re.findall(r"""(?i)publication[._]name["']?[ \t:=]+["']?([^\s"',}]+)""", settings)
+    return re.findall(rf"""(?i){name.replace(".", "[._]")}["']?[ \t:=]+["']?([^\s"',}}]+)""", settings)
+
+
+def list_publications(text: str) -> list[str]:
+    return list_values(text, "publication.name")
 
 
 def find_publication(text: str) -> str | None:
-    """Returns the publication that a connector reads. Only the plugin pgoutput has one."""
-    settings = re.sub(r"(?m)^[ \t\f]*[#!].*", "", text)
-    has_pgoutput = re.search(r"""(?i)plugin[._]name["']?[ \t:=]+["']?pgoutput""", settings)
+    """Returns the publication that a connector reads. Only the plugin pgoutput reads a publication."""
+    has_pgoutput = any(plugin.lower().startswith("pgoutput") for plugin in list_values(text, "plugin.name"))
     return next(iter(list_publications(text)), "dbz_publication") if has_pgoutput else None
 
 

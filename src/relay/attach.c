@@ -386,9 +386,7 @@ static XLogRecPtr
 replace_lost_slot(const TkRelay *relay, TkSource *creator, TkSource *source)
 {
 	if (relay->publications == NULL)
-		(void) tk_ask_source(source, relay, "SELECT kafka_relay_NAME.keep_notes($1, to_jsonb(ARRAY(SELECT body -> 'note' "
-							 "FROM kafka_relay_NAME.message WHERE NOT body ? 'until' "
-							 "UNION SELECT '{\"is\": \"new_slot\"}')))", TK_ARGS(relay->id));
+		(void) tk_keep_notes(source, relay, NULL, "[{\"is\": \"new_slot\"}]", NULL);
 	tk_drop_source_slot(source, relay);
 	publish_tables(source, relay);
 	return tk_read_catalog_at_new_slot(relay, creator, source);
@@ -455,8 +453,7 @@ take_notes(TkSource *source, TkRelay *relay)
 	if (!tk_takes_other_settings())
 		relay->kept = tk_text_at(tk_relay_query(LIST_NOTED, TK_ARGS(relay->lost)), 0, 0);
 	slot = tk_source_query(source, "SELECT confirmed_flush_lsn FROM pg_replication_slots s WHERE slot_name = $1 "
-						   "AND database = current_database() AND wal_status <> 'lost' "
-						   "AND to_jsonb(s) ->> 'invalidation_reason' IS NULL", TK_ARGS(relay->prefix));
+						   "AND database = current_database() AND " TK_IS_SLOT_VALID, TK_ARGS(relay->prefix));
 	return tk_relay_query("SELECT $2, to_jsonb(ARRAY(SELECT n FROM jsonb_array_elements($1::jsonb -> 'notes') n "
 						  "WHERE ((n ->> 'until')::pg_lsn <= $2::pg_lsn) IS NOT TRUE))",
 						  TK_ARGS(relay->lost, tk_text_at(slot, 0, 0)));

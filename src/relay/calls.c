@@ -253,20 +253,35 @@ take_trust(TkRelay *relay, const char *given)
 	return tk_text_at(parts, 0, 0);
 }
 
+/*
+ * Takes an option with names of publications out of the options.  Returns a row with the other options, whether the
+ * option was given, and its value, or null for a JSON null.  is_strict also refuses "", [] and nested arrays.
+ */
+static TkTextRows
+split_publication_names(const char *given, const char *option, bool is_strict)
+{
+	TkTextRows	parts = tk_relay_query("SELECT $1::jsonb - $2::text, p IS NOT NULL, nullif(p, 'null'), "
+									   "p <> 'null' AND p @? '$[*] ? (@.type() != \"string\")' OR $3::boolean AND "
+									   "(p = '[]' OR p @? '$[*] ? (@ == \"\")' "
+									   "OR p @? 'strict $[*] ? (@.type() == \"array\")') "
+									   "FROM jsonb_extract_path($1::jsonb, $2::text) p",
+									   TK_ARGS(given, option, is_strict ? "true" : "false"));
+
+	if (tk_bool_at(parts, 0, 3))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid value for option \"%s\" of a relay", option),
+				 errhint("Write the name of a publication, or an array of such names.")));
+	return parts;
+}
+
 /* Returns the other options.  Only a new relay looks at this one, so it isn't stored. */
 static const char *
 take_allowed_publications(TkRelay *relay, const char *given)
 {
-	TkTextRows	parts = tk_relay_query("SELECT $1::jsonb - 'allow_publications', nullif(a, 'null'), "
-									   "a <> 'null' AND a @? '$[*] ? (@.type() != \"string\")' "
-									   "FROM jsonb_extract_path($1::jsonb, 'allow_publications') a", TK_ARGS(given));
+	TkTextRows	parts = split_publication_names(given, "allow_publications", false);
 
-	if (tk_bool_at(parts, 0, 2))
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("invalid value for option \"%s\" of a relay", "allow_publications"),
-				 errhint("Write the name of a publication, or an array of such names.")));
-	relay->allowed_publications = tk_text_at(parts, 0, 1);
+	relay->allowed_publications = tk_text_at(parts, 0, 2);
 	return tk_text_at(parts, 0, 0);
 }
 
@@ -274,16 +289,8 @@ take_allowed_publications(TkRelay *relay, const char *given)
 static const char *
 take_given_publications(TkRelay *relay, const char *given)
 {
-	TkTextRows	parts = tk_relay_query("SELECT $1::jsonb - 'publication', p IS NOT NULL, nullif(p, 'null'), "
-									   "p = '[]' OR p <> 'null' AND p @? '$[*] ? (@.type() != \"string\" || @ == \"\")' "
-									   "OR p @? 'strict $[*] ? (@.type() == \"array\")' "
-									   "FROM jsonb_extract_path($1::jsonb, 'publication') p", TK_ARGS(given));
+	TkTextRows	parts = split_publication_names(given, "publication", true);
 
-	if (tk_bool_at(parts, 0, 3))
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("invalid value for option \"%s\" of a relay", "publication"),
-				 errhint("Write the name of a publication, or an array of such names.")));
 	if (!tk_bool_at(parts, 0, 1))
 		return tk_text_at(parts, 0, 0);
 	if (relay->id != NULL && (relay->publications == NULL) != (tk_text_at(parts, 0, 2) == NULL))
@@ -588,7 +595,6 @@ leave_unmatched_tables(TkSource *source, TkRelay *relay)
 	}
 	relay->kept = "{}";
 	(void) tk_relay_query("SELECT kafka.relay_mark_leaving($1::jsonb)", TK_ARGS(tk_read_all_facts(source, relay, "{}")));
-	(void) tk_relay_query("UPDATE kafka.relay SET first_xid = NULL", TK_NO_ARGS);
 }
 
 /* SQL: CALL kafka.alter_relay(relay name, source text, include text, exclude text, options jsonb) */
@@ -637,7 +643,7 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 	tk_prepare_source(source, relay);
 	if (has_new_patterns)
 		leave_unmatched_tables(source, relay);
-	if (has_new_publications)
+	if (has_new_patterns || has_new_publications)
 		(void) tk_relay_query("UPDATE kafka.relay SET first_xid = NULL", TK_NO_ARGS);
 	tk_close_source(source);
 	tk_relay_commit();

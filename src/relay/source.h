@@ -58,6 +58,9 @@
 	"WHERE evtname = 'kafka_relay_NAME_ddl' AND (SELECT pronamespace FROM pg_proc WHERE oid = evtfoid) = n.oid), " \
 	"nspowner::regrole FROM pg_namespace n WHERE nspname = 'kafka_relay_NAME'"
 
+/* SQL: the source has not invalidated the slot in the row "s" of pg_replication_slots */
+#define TK_IS_SLOT_VALID "s.wal_status <> 'lost' AND to_jsonb(s) ->> 'invalidation_reason' IS NULL"
+
 /* The relay's patterns and options as JSON, from "include", "exclude" and "options" in $1 to $3 */
 #define TK_SETTINGS "jsonb_build_object('include', $1::text, 'exclude', nullif($2, '')) || $3::jsonb"
 

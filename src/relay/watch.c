@@ -69,7 +69,7 @@
 #define ASK_FOR_STATE(claim, has_publications, is_replaced) \
 	"SELECT " claim ", " TK_SERVER_NAME ", " \
 	AS_TIMESTAMP(COMPLETE_UNTIL) ", " AS_TIMESTAMP("clock_timestamp()") ", " \
-	TK_WAL_END ", s.wal_status <> 'lost' AND to_jsonb(s) ->> 'invalidation_reason' IS NULL, s.active_pid, " \
+	TK_WAL_END ", " TK_IS_SLOT_VALID ", s.active_pid, " \
 	"coalesce(" TK_WAL_END " - s.restart_lsn, -1), coalesce(s.safe_wal_size, -1), " has_publications ", " \
 	"current_setting('synchronous_standby_names') ~ '[*]', t.present = 2, t.disabled, " \
 	"current_setting('event_triggers', true) = 'off', standby.*, " \
