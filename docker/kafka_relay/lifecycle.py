@@ -157,7 +157,8 @@ def remove_relay(arguments: Namespace) -> None:
         say("the source keeps nothing of a relay that logs in as its administrator, so an empty volume creates it "
             "again. Delete the container.")
     else:
-        # DROP OWNED needs the role's rights. The membership must not stay, because one of rds_iam ends a password.
+        # DROP OWNED needs the role's rights. The membership must not outlast a failure, because a member of a role
+        # with rds_iam can't log in with a password.
         say(f"role {role} keeps its right to read the source's tables. If nothing else uses that role, let the "
             f"administrator also run: BEGIN; GRANT {role} TO CURRENT_USER; DROP OWNED BY {role}; DROP ROLE {role}; "
             "COMMIT;")
