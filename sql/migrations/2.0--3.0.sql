@@ -16,6 +16,10 @@ ALTER TABLE kafka.relay ADD COLUMN notes_place jsonb, ADD COLUMN first_xid xid8;
 -- An ordinary login no longer reads as a table's owner, so "store": "auto" must ask again which tables have ranges.
 ALTER TABLE kafka.relay_table ADD COLUMN is_withheld boolean NOT NULL DEFAULT false;
 UPDATE kafka.relay_table SET source_bytes = NULL FROM kafka.relay WHERE is_automatic AND role IS NOT NULL;
+
+-- An adoption of 2.0 has created all copies from the present catalog, so its backlog may be older than any of them.
+UPDATE kafka.relay_table SET description = description || '{"adopted": true}' FROM kafka.relay WHERE adoption IS NOT NULL;
+
 CREATE TABLE kafka.relay_placement (
 	source_oid oid PRIMARY KEY,
 	placement jsonb NOT NULL

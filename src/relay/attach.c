@@ -73,12 +73,10 @@
 	"FROM kafka.relay_describe_table(facts, id) d)) " \
 	"FROM CAST($1 AS jsonb) facts, unnest(kafka.relay_list_wanted(facts)) id"
 
+#define RECALL_TABLES "SELECT kafka.relay_recall_tables($1::jsonb, $2::jsonb, $3::boolean)"
+
 /* So many copies are created in one transaction. */
 #define COPIES_AT_ONCE 20
-
-static const char message_shapes[] =
-#include "relay/queries/message_shapes.inc"
-		   ;
 
 /* The source's catalog as of one position of the stream */
 typedef struct Catalog
@@ -306,14 +304,18 @@ read_catalog(TkSource *reader, const TkRelay *relay)
 	return catalog;
 }
 
-/* Makes the copies agree with the catalog, so that the stream can go on from its position. */
+/*
+ * Makes the copies agree with the catalog, so that the stream can go on from its position.  If the stream begins earlier,
+ * at the slot of a lost relay, "notes" has that relay's notes, and the copies agree with these instead.
+ */
 static void
-follow_catalog(const Catalog *catalog)
+follow_catalog(const Catalog *catalog, const char *notes)
 {
 	const char *gone = "source_oid IS NULL OR source_oid NOT IN (SELECT id FROM jsonb_to_recordset($1::jsonb) o (id "
 	"oid))";
 	const char *objects = tk_text_at(tk_relay_query(LIST_NAMES, TK_ARGS(catalog->facts, catalog->types)), 0, 0);
-	TkTextRows	messages = tk_relay_query(DESCRIBE_WANTED, TK_ARGS(catalog->facts));
+	TkTextRows	messages = notes == NULL ? tk_relay_query(DESCRIBE_WANTED, TK_ARGS(catalog->facts)) :
+	tk_relay_query(RECALL_TABLES, TK_ARGS(notes, catalog->facts, tk_takes_other_settings() ? "true" : "false"));
 
 	(void) tk_relay_query("SELECT kafka.relay_discard_readings(); DELETE FROM kafka.relay_placement; "
 						  "UPDATE kafka.relay SET first_xid = NULL", TK_NO_ARGS);
@@ -331,7 +333,8 @@ follow_catalog(const Catalog *catalog)
 		if ((i + 1) % COPIES_AT_ONCE == 0)
 			tk_relay_commit();
 	}
-	drop_types(gone, TK_ARGS(objects));
+	if (notes == NULL)
+		drop_types(gone, TK_ARGS(objects));
 
 	/* A new slot has waited for the transactions that are older than these memberships. */
 	if (tk_has_supplied_tables())
@@ -420,16 +423,6 @@ follow_new_patterns(const TkRelay *relay, bool has_slot)
 	tk_close_source(source);
 }
 
-/* Returns the result of queries/message_shapes.sql for the wanted tables. */
-static const char *
-read_shapes(TkSource *reader, const TkRelay *relay, const Catalog *catalog)
-{
-	TkTextRows	wanted = tk_relay_query("SELECT kafka.relay_list_wanted($1::jsonb)", TK_ARGS(catalog->facts));
-
-	return tk_text_at(tk_query_catalog(reader, "message_shapes", tk_fill_in_prefix(relay, message_shapes),
-									   TK_ARGS(tk_text_at(wanted, 0, 0), relay->publications)), 0, 0);
-}
-
 /* If the lost relay has released its source, this one is released too. */
 static bool
 inherit_release(const TkRelay *relay, const char *notes)
@@ -473,7 +466,6 @@ tk_adopt_relay(TkRelay *relay)
 	bool		has_slot = relay->publications != NULL || tk_has_own_publications(source, relay);
 	TkTextRows	lost;
 	Catalog		catalog;
-	const char *shapes;
 	const char *notes;
 	bool		is_released;
 	XLogRecPtr	described;
@@ -495,15 +487,15 @@ tk_adopt_relay(TkRelay *relay)
 	tk_close_source(source);
 	start = is_released ? InvalidXLogRecPtr : has_slot ? tk_parse_lsn(tk_text_at(lost, 0, 0)) : described;
 	catalog = read_catalog(creator, relay);
-	shapes = read_shapes(creator, relay, &catalog);
 	tk_close_source(creator);
-	follow_catalog(&catalog);
+	follow_catalog(&catalog, has_slot ? notes : NULL);
 	if (is_released)
 		notes = tk_text_at(tk_relay_query("SELECT kafka.relay_renumber_notes($1::jsonb)", TK_ARGS(notes)), 0, 0);
 
 	/* Equal positions stand for a missing slot, but an idle source's slot can be at the end of the WAL. */
-	(void) tk_relay_query("SELECT kafka.relay_adopt($1::jsonb, $2::jsonb, $3::pg_lsn, $4::pg_lsn, $5 || '.' || $6, $7)",
-						  TK_ARGS(notes, shapes,
+	(void) tk_relay_query("SELECT kafka.relay_adopt($1::jsonb, kafka.relay_list_present_columns($2::jsonb), $3::pg_lsn, "
+						  "$4::pg_lsn, $5 || '.' || $6, $7)",
+						  TK_ARGS(notes, catalog.facts,
 								  psprintf(TK_LSN, LSN_FORMAT_ARGS(has_slot ? Min(start, described - 1) : start)),
 								  psprintf(TK_LSN, LSN_FORMAT_ARGS(described)),
 								  tk_text_at(system, 0, 0), timelines.present, timelines.file));
@@ -533,7 +525,7 @@ tk_prepare_renewed_stream(const TkRelay *relay, const char *since)
 	tk_close_source(source);
 	catalog = read_catalog(creator, relay);
 	tk_close_source(creator);
-	follow_catalog(&catalog);
+	follow_catalog(&catalog, NULL);
 	tk_forget_later_positions(relay, start);
 	begin_stream_at(relay, start);
 }

@@ -61,7 +61,8 @@ tk_load_relay(void)
 						  "r.role, r.confirm = 'kafka', "
 						  "r.adoption ? 'streams', r.adoption ->> 'described', r.released <> 'null', "
 						  "r.options ->> 'login' = 'aws', " SHARED("r.old_defaults") ", "
-						  "r.options ? 'trust_table_owners', r.options -> 'publication' "
+						  "r.options ? 'trust_table_owners', r.options -> 'publication', "
+						  "(SELECT min(sent_lsn) FROM kafka.relay_heir WHERE r.adoption IS NOT NULL) "
 						  "FROM kafka.relay r LEFT JOIN pg_subscription s ON s.subname = $1 || r.name "
 						  "AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())",
 						  TK_ARGS(TK_RELAY_PREFIX, TK_RELAY_DEFAULT_OPTIONS));
@@ -87,6 +88,7 @@ tk_load_relay(void)
 	relay->old_defaults = tk_text_at(rows, 0, 16);
 	relay->trusts_owners = tk_bool_at(rows, 0, 17);
 	relay->publications = tk_text_at(rows, 0, 18);
+	relay->sent_until = tk_parse_lsn(tk_text_at(rows, 0, 19));
 	return relay;
 }
 

@@ -48,6 +48,7 @@ typedef struct TkRelay
 	const char *lost;			/* ... and the relay that it has found in Kafka (note_keeping.h), or NULL */
 	const char *kept;			/* the OIDs of the tables that are wanted under any name; NULL: those with copies */
 	XLogRecPtr	backlog_end;
+	XLogRecPtr	sent_until;		/* all lost pipelines have sent the backlog up to here */
 	bool		is_released;	/* it has no stream while its source is upgraded */
 	Oid			subscription;	/* Invalid: somebody has dropped it */
 	const char *conninfo;

@@ -22,6 +22,7 @@ BEGIN ATOMIC
 		('relay_compare_options', 'jsonb, jsonb, integer', false),
 		('relay_compare_ruled', 'kafka.pipeline, regclass, jsonb, jsonb', false),
 		('relay_doubt', 'regclass[], text, integer, boolean', false),
+		('relay_fits_backlog', 'jsonb', false),
 		('relay_forget_missing', 'jsonb', false),
 		('relay_format_partitioning', 'jsonb', false),
 		('relay_list_candidates', 'jsonb, jsonb, integer', false),

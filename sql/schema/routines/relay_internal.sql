@@ -18,6 +18,10 @@ COMMENT ON FUNCTION kafka.relay_note() IS 'internal: tells the supervisor of a m
 CREATE FUNCTION kafka.relay_streamed_xid() RETURNS bigint AS 'MODULE_PATHNAME', 'tk_relay_streamed_xid' LANGUAGE C;
 COMMENT ON FUNCTION kafka.relay_streamed_xid() IS 'internal: the source''s transaction that the apply worker has begun';
 
+CREATE FUNCTION kafka.relay_streamed_position() RETURNS pg_lsn
+AS 'MODULE_PATHNAME', 'tk_relay_streamed_position' LANGUAGE C;
+COMMENT ON FUNCTION kafka.relay_streamed_position() IS 'internal: where that transaction commits at the source';
+
 CREATE FUNCTION kafka.relay_allow_new_labels() RETURNS void
 AS 'MODULE_PATHNAME', 'tk_relay_allow_new_labels' LANGUAGE C;
 COMMENT ON FUNCTION kafka.relay_allow_new_labels() IS 'internal: lets a transaction use the labels that it has added';

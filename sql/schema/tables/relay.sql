@@ -79,7 +79,7 @@ CREATE TABLE kafka.relay_table (
 	had_wrong_rows boolean NOT NULL DEFAULT false,
 
 	failure_hint text,				-- counts only while "failure" is set
-	adopted_shape jsonb,				-- what a Relation message of an adopted slot's backlog must have
+	adopted_shape jsonb,				-- how a successor has begun the copy (src/relay/receiver/noted_tables.sql)
 
 	-- For "store": "auto" (src/relay/receiver/automatic.sql)
 	is_automatic boolean NOT NULL DEFAULT false,

@@ -8,9 +8,7 @@
 --   heir      a new pipeline that continues the lost pipeline of the same name (heirs.sql)
 --   backlog   the changes in the slot that committed before the new relay read the source's catalog
 --
--- The new relay creates its copies from the source's present catalog, but the backlog may be older than a migration.
--- So a change of the backlog is sent only if it fits the present definition of its table.  Otherwise the change is left
--- out, and the pipelines that lack it get a warning.
+-- The new relay creates its copies from the notes (noted_tables.sql), and then follows the backlog (backlog.sql).
 --
 -- kafka.relay.adoption is NULL unless an adoption is under way.  It has these keys, whose positions are the source's:
 --
@@ -20,6 +18,7 @@
 --   former      the id of the relay that was taken for lost, while that relay can get the slot back (../claim.c)
 --   lost        with the option "publication": what kafka.relay_choose_lost() has found, without the notes
 --   returned    ... and that relay has come back before this one has got the claim (../claim.c)
+--   uncopied    the OIDs of the tables that were wanted at "described", but get their copies only by the stream
 --   streams     the subscription has been enabled
 --   running     an heir has found that the "lost" relay still runs (../../worker/successor.c)
 --   reviews     what a container has accepted for each heir of its file (differences.sql)
@@ -51,7 +50,7 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_find_trusted(text, text, pg_lsn) IS 'internal: where a failover has left a history';
 
--- Prepares the new, empty copies for the backlog.  "shapes" is the result of ../queries/message_shapes.sql.
+-- Prepares the new, empty copies for the backlog.  "shapes" is the result of kafka.relay_list_present_columns().
 --
 -- The topics are still valid, so filling a copy must cause neither a snapshot nor a warning.  Pipelines read rows from
 -- the source until the copy is filled, as they do when the option "store" begins to include a table.
@@ -68,15 +67,16 @@ BEGIN
 		FROM kafka.relay_table) wanted ("table", stores)
 	GROUP BY stores;
 
-	-- Keep the present columns for kafka.relay_fits_backlog(), and mark the tables that the notes don't mention.
-	UPDATE kafka.relay_table SET adopted_shape = shapes -> source_oid::text, is_empty = false, has_unseen_rows = true;
+	-- Only a noted description has its position.  Any other one is from the present catalog.
+	UPDATE kafka.relay_table
+	SET adopted_shape = jsonb_build_object('at', coalesce(description -> 'described_at', adoption -> 'described')),
+		description = description || '{"adopted": true}', is_empty = false, has_unseen_rows = true
+	FROM kafka.relay;
 	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"new": true}'
 	WHERE source_oid NOT IN (SELECT (note ->> 'oid')::oid FROM kafka.relay_lost_note WHERE note ->> 'is' = 'copy');
-
-	-- An added column gets a new attnum.  So no column was replaced if the highest attnum is that of the oldest note.
-	UPDATE kafka.relay_table SET adopted_shape = adopted_shape || '{"replaced": false}'
-	WHERE adopted_shape -> 'replaced' = 'true' AND (source_oid, (description -> 'last_column')::integer) IN (
-		SELECT (note ->> 'oid')::oid, min((note -> 'last_column')::integer) FROM kafka.relay_lost_note GROUP BY 1);
+	UPDATE kafka.relay SET adoption = adoption || jsonb_build_object('uncopied',
+		ARRAY(SELECT jsonb_object_keys(shapes) EXCEPT SELECT source_oid::text FROM kafka.relay_table));
+	PERFORM kafka.relay_offer_present_columns(shapes);
 
 	-- Restore the REPLICA IDENTITY FULL that the user had set on the lost relay.
 	FOR copy IN
@@ -176,6 +176,7 @@ BEGIN
 	IF FOUND THEN
 		RETURN;
 	ELSIF NOT r.adoption ? 'streams' THEN
+		PERFORM kafka.relay_restore_noted();
 		UPDATE kafka.relay SET adoption = adoption || '{"streams": true}';
 		EXECUTE format('ALTER SUBSCRIPTION %I ENABLE', 'kafka_relay_' || r.name);
 	ELSIF applied >= (r.adoption ->> 'described')::pg_lsn THEN
@@ -185,86 +186,6 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_tend_adoption(pg_lsn) IS 'internal: takes the next step of an adoption';
 
--- Returns whether the backlog's changes after this Relation message can be read by the table's present definition.
---
--- The message must have the present replica identity, and the present names and types of columns in the same order.  It
--- may lack the last columns if older rows have null there, as after ADD COLUMN without a default.  ../tap/backlog.c
--- checks the values themselves, for example whether a string is too long for its column.
---
--- If a column may have been dropped and another one added ("replaced"), an equal message can stand for other columns.
--- A value that had a mask could then be sent without it.  So such a table fits only if neither a new pipeline nor a
--- lost one hides any of its columns.
-CREATE FUNCTION kafka.relay_fits_backlog(relation jsonb) RETURNS boolean
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	t kafka.relay_table := (SELECT r FROM kafka.relay_table r WHERE source_oid = (relation ->> 'oid')::oid);
-BEGIN
-	IF kafka.relay_has_identity(t.description, relation) IS NOT TRUE OR EXISTS (
-		SELECT FROM ROWS FROM (jsonb_array_elements(relation -> 'columns'),
-			jsonb_array_elements(t.adopted_shape -> 'columns')) c (old, new)
-		WHERE coalesce((old -> 'name', old -> 'type') = (new -> 'name', new -> 'type'), new -> 'optional' = 'true')
-			IS NOT TRUE)
-	THEN
-		RETURN false;
-	ELSIF t.adopted_shape -> 'replaced' <> 'true' THEN
-		RETURN true;
-	END IF;
-	RETURN kafka.relay_list_hidden(t."table") = '{}' AND NOT EXISTS (
-		SELECT FROM kafka.relay_lost_note WHERE note ? 'hidden'
-			AND note -> 'oid' IN (
-				SELECT note -> 'root' FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
-END $$;
-COMMENT ON FUNCTION kafka.relay_fits_backlog(jsonb) IS 'internal: whether old changes fit today''s description';
-
--- Warns the heirs that a change of the backlog is left out.  "relation" is the table's Relation message, and the
--- change's transaction commits at "commit_lsn".  An heir gets the warning "skipped" unless the lost pipeline has sent
--- that transaction.  Returns the position from which a left-out change would concern a further heir, so that the caller
--- can save the calls until then.
---
--- A table that the source has dropped has no copy.  The warning then goes to the tables whose topics may have got its
--- rows: a new table of the same name, and the table as which it was sent.  Unless the notes show the table as a
--- partition, the warning also goes to each parent table whose columns it had.
---
--- "lacks_values" in "relation" marks an UPDATE without its unchanged TOASTed values.  If the lost pipeline has sent
--- that UPDATE, it may still have been waiting for these values, so its heir gets the warning "value_missing".
-CREATE FUNCTION kafka.relay_warn_of_backlog(relation jsonb, commit_lsn pg_lsn) RETURNS pg_lsn
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-	qualified text := format('%I.%I', relation ->> 'schema', relation ->> 'name');
-	copies regclass[] := ARRAY(SELECT "table" FROM kafka.relay_table WHERE source_oid = (relation ->> 'oid')::oid);
-	name record := kafka.relay_match_name(relation);
-
-	-- The user's publications also bring tables that the relay doesn't want.
-	is_wanted boolean := name.is_matched OR NOT kafka.relay_has_given_publications()
-		OR EXISTS (SELECT FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid');
-BEGIN
-	IF copies = '{}' AND commit_lsn >= (SELECT min(sent_lsn) FROM kafka.relay_heir)
-		AND (is_wanted OR NOT name.is_excluded)
-	THEN
-		IF is_wanted THEN
-			RAISE WARNING 'the relay leaves out changes of table %, which the source has dropped since', qualified;
-		END IF;
-		copies := ARRAY(
-			SELECT "table" FROM kafka.relay_table JOIN pg_class c ON c.oid = "table"
-			WHERE c.oid = to_regclass(qualified) OR ((relkind = 'p' OR relhassubclass)
-					AND kafka.relay_list_columns(kafka.relay_set_computed_aside(description))
-						<@ kafka.relay_list_columns(relation)
-					AND NOT EXISTS (SELECT FROM kafka.relay_lost_note
-						WHERE note -> 'oid' = relation -> 'oid' AND note ? 'attached'))
-				OR source_oid IN (
-					SELECT (note ->> 'root')::oid FROM kafka.relay_lost_note WHERE note -> 'oid' = relation -> 'oid'));
-	END IF;
-	PERFORM kafka.relay_warn(pipeline_id, copy, 'skipped',
-		'a new relay has left out changes from before a migration of ' || qualified, '{}')
-	FROM kafka.relay_heir JOIN kafka.pipeline USING (pipeline_id), unnest(copies) copy WHERE sent_lsn <= commit_lsn;
-	PERFORM kafka.relay_warn(pipeline_id, copy, 'value_missing',
-		'its relay was lost after a migration, and may not have fetched some rows', '{}')
-	FROM kafka.relay_heir JOIN kafka.pipeline USING (pipeline_id), unnest(copies) copy
-	WHERE sent_lsn > commit_lsn AND relation ? 'lacks_values';
-	RETURN (SELECT coalesce(min(sent_lsn), 'FFFFFFFF/FFFFFFFF') FROM kafka.relay_heir WHERE sent_lsn > commit_lsn);
-END $$;
-COMMENT ON FUNCTION kafka.relay_warn_of_backlog(jsonb, pg_lsn) IS 'internal: warns of old changes that are left out';
-
 -- Ends the snapshots of a table that was created while the relay was lost, if the backlog has all its rows.  That is
 -- so if the backlog shows the table as empty and published, and no later command can have changed a row outside the
 -- stream: the table still has that membership, its first file, and no column with a value for older rows.
@@ -272,7 +193,7 @@ CREATE FUNCTION kafka.relay_spare_new_table(d jsonb) RETURNS void
 LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 	SELECT kafka.relay_set_snapshot(pipeline_id, "table", false)
 	FROM kafka.relay_table JOIN kafka.snapshot USING ("table") JOIN kafka.relay_heir USING (pipeline_id)
-	WHERE 'true' IN (d -> 'empty', d -> 'moved_empty', d -> 'attached_empty') AND d ? 'membership'
+	WHERE adopted_shape IS NOT NULL AND 'true' IN (d -> 'empty', d -> 'moved_empty', d -> 'attached_empty') AND d ? 'membership'
 		AND source_oid = (d ->> 'oid')::oid AND finished_at IS NULL AND (description -> 'digest' = d -> 'digest'
 			OR (description -> 'membership', description -> 'file') = (d -> 'membership', d -> 'oid')
 				AND NOT description @? '$.columns.missing')
@@ -280,8 +201,8 @@ LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_spare_new_table(jsonb) IS 'internal: omits a snapshot whose rows are in the backlog';
 
--- Acts on the tables and partitions that have come or gone while the relay was lost.  The apply worker calls this
--- for the backlog's messages from the source's event triggers.
+-- Acts on a message of the backlog for the copies that have begun ahead of it, such as those of the tables that the
+-- notes don't mention.
 --
 -- An outbox's table that the notes don't mention needs no snapshot if its first description shows it as empty and
 -- published, which is usual for a new partition.  Otherwise it gets its first rows as on a running relay.  It may also
@@ -295,14 +216,14 @@ DECLARE
 	senders integer[];
 BEGIN
 	FOR d IN
-		SELECT jsonb_array_elements(kafka.relay_expand_siblings(message) -> 'descriptions')
+		SELECT jsonb_array_elements(message -> 'descriptions')
 		UNION ALL
 		SELECT kafka.relay_place(jsonb_build_object('oid', p -> 'oid', 'xid', p -> 'xid'), p) || (p -> 'marks')
 			|| coalesce(p -> 'below' || '{"partitioning": {}}', '{}')
 		FROM jsonb_array_elements(message -> 'placements') p
 	LOOP
 		PERFORM kafka.relay_replay_detach(d) WHERE d ? 'partitions';
-		PERFORM kafka.relay_replay_attach(d) WHERE d ? 'bound';
+		PERFORM kafka.relay_replay_attach(d) WHERE d ? 'bound' AND kafka.relay_is_ahead((d ->> 'oid')::oid);
 		PERFORM kafka.relay_spare_new_table(d);
 		UPDATE kafka.relay_table SET adopted_shape = adopted_shape - 'new'
 		WHERE source_oid = (d ->> 'oid')::oid AND adopted_shape ? 'new' RETURNING "table" INTO copy;

@@ -28,19 +28,24 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_describe_new(jsonb, jsonb) IS 'internal: describes a table as it was created';
 
--- Leaves such a description only the columns that the message has.  For example, the catalog has (id, total, note), and
--- the message (id, total), so the copy gets "note" when the stream or a survey reaches its ADD COLUMN.  The "reading"
--- has no columns, so each column that the table has ever had counts as a rival (ambiguity.sql).
-CREATE FUNCTION kafka.relay_keep_streamed_columns(earlier jsonb, later jsonb, names text[]) RETURNS jsonb
+-- Leaves a description that may be younger than a message only the columns that the message has.  For example, the
+-- catalog has (id, total, note), and the message (id, total), so the copy gets "note" when the stream or a survey reaches
+-- its ADD COLUMN.  A column that has been dropped since gets a stand-in.
+--
+-- "reading" is what is known from before the message (ambiguity.sql).  That of a new table has no columns, so each
+-- column that the table has ever had counts as a rival.
+CREATE FUNCTION kafka.relay_keep_streamed_columns(earlier jsonb, later jsonb, names text[], reading jsonb) RETURNS jsonb
 LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT kafka.relay_replace_columns(earlier || '{"last_column": 0}', to_jsonb(ARRAY(
-			SELECT c FROM jsonb_array_elements(earlier -> 'columns') c WHERE (c -> 'number')::integer = ANY (numbers))))
-		|| jsonb_build_object('reading', kafka.relay_recall_reading(nothing, '{}'))
-	FROM CAST('{"columns": [], "last_column": 0}' AS jsonb) nothing,
-		kafka.relay_number_columns(names, nothing, later) numbers
+			SELECT coalesce(kafka.relay_find_column(earlier, 'number', to_jsonb(number)),
+				'{"type": {"schema": "pg_catalog", "name": "text"}, "typmod": -1, "not_null": false}'
+				|| jsonb_build_object('number', number, 'name',
+					CASE WHEN name = ANY (kafka.relay_list_columns(earlier)) THEN 'dropped ' || number ELSE name END))
+			FROM unnest(names, kafka.relay_number_columns(names, reading, later)) c (name, number))))
+		|| jsonb_build_object('reading', reading)
 $$;
-COMMENT ON FUNCTION kafka.relay_keep_streamed_columns(jsonb, jsonb, text[]) IS
-'internal: the columns of a new table that its first Relation message has';
+COMMENT ON FUNCTION kafka.relay_keep_streamed_columns(jsonb, jsonb, text[], jsonb) IS
+'internal: the columns of a description that an older Relation message has';
 
 -- Returns the earlier columns and key of a partition that the source has dropped: those of its root's copy.
 --

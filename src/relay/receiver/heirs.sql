@@ -276,7 +276,8 @@ CREATE FUNCTION kafka.relay_list_debts(p kafka.pipeline, OUT copy regclass, OUT 
 RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT copy, root, note, o.options ->> 'route' = 'outbox' IS TRUE, is_leaf,
 		is_leaf AND coalesce(note ? 'unfinished', NOT p.options @> '{"snapshot": "none"}'),
-		note ->> 'shape' <> kafka.relay_digest_shape(t.description || CASE
+		note ->> 'shape' <> kafka.relay_digest_shape(
+			kafka.relay_name_columns(t.description, t.adopted_shape -> 'former_names') || CASE
 				WHEN kafka.relay_keeps_values(note -> 'storage', t.description)
 					AND note #> '{storage, stamps, publication}' = t.description #> '{stamps, publication}'
 				THEN jsonb_build_object('file', note #> '{storage, file}') ELSE '{}' END, note -> 'last_column')
@@ -331,6 +332,7 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 		SELECT 3, root, 'renamed', format('it had the topic %s when its relay was lost', pair.lost -> 'topic'), NULL
 		FROM kafka.relay_pair_tables(p) pair
 		WHERE is_current AND own -> 'oid' = pair.lost -> 'oid' AND own -> 'topic' <> pair.lost -> 'topic'
+			AND root NOT IN (SELECT "table" FROM kafka.relay_table WHERE description ? 'noted_as')
 		UNION ALL
 		SELECT 3, *, NULL FROM kafka.relay_list_redefinitions(p)
 		UNION ALL

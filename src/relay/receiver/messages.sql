@@ -153,9 +153,15 @@ END $$;
 COMMENT ON FUNCTION kafka.relay_follow(jsonb) IS 'internal: acts on a message of the source';
 
 CREATE FUNCTION kafka.relay_receive() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	message jsonb := CASE WHEN NOT NEW.body ? 'note' THEN kafka.relay_expand_siblings(NEW.body) END;
 BEGIN
+	IF message IS NOT NULL AND kafka.relay_is_backlog() THEN
+		PERFORM kafka.relay_judge_new_tables(message);
+		message := kafka.relay_sift_backlog(message);
+	END IF;
 	PERFORM kafka.relay_follow(message), kafka.relay_note_streamed(kafka.relay_list_reported(message))
-	FROM kafka.relay_expand_siblings(NEW.body) message WHERE NOT NEW.body ? 'note';
+	WHERE message IS NOT NULL;
 	RETURN NULL;
 END $$;
 COMMENT ON FUNCTION kafka.relay_receive() IS 'internal: the trigger on the copy of the source''s table of messages';

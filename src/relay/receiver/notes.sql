@@ -263,6 +263,8 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = 
 		jsonb_strip_nulls(jsonb_build_object('labels', description -> 'labels', 'columns', description -> 'columns')))
 	FROM kafka.relay_type WHERE description ?| '{labels, columns}'
 	UNION ALL
+	SELECT kafka.relay_note_descriptions()
+	UNION ALL
 	SELECT jsonb_build_object('is', 'row', 'of', 'hidden_name', 'pipeline', pipeline, 'row', to_jsonb(h) - 'pipeline')
 	FROM kafka.hidden_name h
 	UNION ALL

@@ -46,6 +46,7 @@ BEGIN
 					AND (d -> 'type' = jsonb_build_object('oid', r -> 'type')
 						OR (a.atttypid = (r ->> 'type')::oid AND a.atttypid < 10000))) IS NOT TRUE)
 			AND kafka.relay_list_hidden("table") = '{}' AND NOT description @? '$.reading.hidden[*]'
+			AND NOT (description ? 'adopted' AND kafka.relay_is_ahead(source_oid))
 			AND NOT keeps_rows AND NOT EXISTS (SELECT FROM kafka.relay_placement p WHERE p.source_oid = t.source_oid
 				OR description ? 'parents' AND p.source_oid = ANY (kafka.relay_list_copied_ancestry(ARRAY[t.source_oid])))
 			AND (description ? 'membership' AND NOT description ? 'inserts_only'
@@ -385,6 +386,7 @@ DECLARE
 	hidden text[];
 	gone jsonb[];
 	was_dropped boolean;
+	is_taken_back boolean := false;
 	ids oid[];
 	placed oid[];
 	is_changed boolean;
@@ -420,7 +422,11 @@ BEGIN
 		'types', kafka.relay_recall_names(catalog -> 'types', catalog));
 	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy)) FROM unnest(line.copies) copy);
 	IF leaf.copy IS NULL AND leaf.later IS NOT NULL AND (NOT leaf.earlier ? 'bound' OR line.copies[1] IS NULL) THEN
-		leaf.earlier := kafka.relay_keep_streamed_columns(leaf.earlier, leaf.later, kafka.relay_list_columns(relation));
+		leaf.earlier := kafka.relay_keep_streamed_columns(leaf.earlier, leaf.later, kafka.relay_list_columns(relation),
+			kafka.relay_recall_reading('{"columns": [], "last_column": 0}', '{}'));
+	ELSIF leaf.earlier ? 'adopted' THEN
+		leaf.earlier := kafka.relay_take_back(leaf.earlier, leaf.later, kafka.relay_list_columns(relation));
+		is_taken_back := NOT leaf.earlier ? 'adopted';
 	ELSIF leaf.copy IS NULL AND leaf.later IS NOT NULL AND line.later[1] IS NOT NULL THEN
 		gone := ARRAY(SELECT c FROM jsonb_array_elements(line.earlier[1] -> 'columns') c
 			WHERE kafka.relay_find_column(line.later[1], 'number', c -> 'number') IS NULL);
@@ -435,7 +441,7 @@ BEGIN
 
 	-- The ATTACH of a partitioned table waits for the message of one of its leaves.
 	placed := ARRAY(SELECT source_oid FROM kafka.relay_placement WHERE source_oid = ANY (ids));
-	is_changed := inferred <> leaf.earlier OR leaf.copy IS NULL OR placed <> '{}' OR EXISTS (
+	is_changed := inferred <> leaf.earlier OR leaf.copy IS NULL OR is_taken_back OR placed <> '{}' OR EXISTS (
 		-- Another partition's message may have shown a migration that the source has undone since.
 		SELECT FROM unnest(line.earlier, line.later) l (earlier, later),
 			kafka.relay_infer_ancestor(l.earlier, l.later, inferred, leaf.earlier, leaf.later) d

@@ -8,6 +8,7 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET kafka_relay.alters_co
 DECLARE
 	parents regclass[] := kafka.relay_list_parents(received);
 	identity text := CASE received ->> 'identity' WHEN 'd' THEN 'DEFAULT' WHEN 'f' THEN 'FULL' ELSE 'NOTHING' END;
+	later jsonb := (SELECT adopted_shape -> 'later_columns' FROM kafka.relay_table WHERE "table" = relid);
 	command text;
 	parent regclass;
 BEGIN
@@ -29,8 +30,14 @@ BEGIN
 		EXECUTE command;
 	END LOOP;
 
+	-- A successor's copy may have columns ahead of time, until the backlog has passed (noted_tables.sql).
+	earlier := kafka.relay_add_later_columns(earlier, later);
+	IF later IS NOT NULL AND NOT kafka.relay_is_backlog() THEN
+		UPDATE kafka.relay_table SET adopted_shape = adopted_shape - 'later_columns' WHERE "table" = relid;
+		later := NULL;
+	END IF;
 	PERFORM kafka.relay_follow_columns(relid, kafka.relay_add_expressions(earlier),
-		kafka.relay_add_expressions(received));
+		kafka.relay_add_expressions(kafka.relay_add_later_columns(received, later)));
 	PERFORM kafka.relay_add_keys(relid, received);
 	IF (SELECT relkind = 'r' AND (relpersistence = 'p') <> (received ->> 'logged')::boolean
 		FROM pg_class WHERE oid = relid)
@@ -262,6 +269,7 @@ BEGIN
 	received := kafka.relay_drop_repeats(received);
 	notes := kafka.relay_date_table(known."table", known.description, received)
 		|| jsonb_strip_nulls(jsonb_build_object('missing_types', missing, 'twin', known.description -> 'twin',
+			'described_at', nullif(kafka.relay_streamed_position(), '0/0'),
 			'owed_masks', CASE WHEN received ? 'reading' THEN known.description -> 'owed_masks' END));
 	plan := kafka.relay_plan_copy(known."table", known.description, received, missing);
 	PERFORM kafka.relay_restore_columns(kafka.relay_list_parents(received)) WHERE received ? 'parents';
@@ -282,6 +290,7 @@ BEGIN
 	WHERE kafka.relay_is_published_late(known."table", known.description, received, is_late);
 	IF is_late AND NOT is_new AND received ? 'parents'
 		AND kafka.relay_has_other_missing(known."table", known.description, received)
+		OR known.adopted_shape ? 'later_columns' AND kafka.relay_fills_later_column(known, received)
 	THEN
 		received := received || '{"guessed": true}';
 	END IF;

@@ -11,7 +11,7 @@
 
 #include "relay/entry.h"
 
-/* Where the transaction that the worker applies commits at the source */
+/* Where the transaction that the worker applies commits at the source, or where its heartbeat is */
 extern XLogRecPtr tk_streamed_commit;
 
 /* The apply worker may begin the transactions that commit before this position.  TK_GATE_OPEN: all. */

@@ -1,15 +1,17 @@
 /*
  * backlog.c
- *	  Checks the changes that an adopted slot has from before the copies were created.
+ *	  Handles the changes of an adopted slot that the copies can't or needn't follow.
  *
- * A relay that replaces a lost one "adopts" its slot, and creates the copies from the source's present catalog.  The
- * slot's older changes are the "backlog", and may have been made under other table definitions.  A change that fits the
- * present copy is passed to the pipelines (change.c).  Any other is left out, with a warning.
+ * A relay that replaces a lost one "adopts" its slot.  The changes from before that moment are the "backlog".  Most of
+ * them take the usual way, and ../receiver/backlog.sql tells the exceptions.
  *
- * No copy is altered or written for such a change.  Stored copies are filled only after the backlog, by reads that see
- * all its changes.
+ * No change of the backlog is written to an adopted copy.  Stored copies are filled only after the backlog, by reads
+ * that see all its changes.
  */
 #include "postgres.h"
+
+#include "fmgr.h"
+#include "utils/pg_lsn.h"
 
 #include "base/pg_compat.h"
 #include "base/subtransaction.h"
@@ -18,6 +20,9 @@
 #include "relay/tap/backlog.h"
 #include "relay/tap/change.h"
 #include "relay/tap/relations.h"
+#include "relay/tap/upstream.h"
+
+PG_FUNCTION_INFO_V1(tk_relay_streamed_position);
 
 typedef struct Change
 {
@@ -68,6 +73,31 @@ leaves_values_alone(StringInfoData update)
 	return false;
 }
 
+static bool
+is_sent(void)
+{
+	return tk_streamed_commit < tk_tapped_relay->sent_until;
+}
+
+void
+tk_judge_backlog(TkStreamedTable *table)
+{
+	const char *verdict = "follow";
+
+	if (tk_is_backlog)
+		verdict = tk_text_at(tk_relay_query("SELECT kafka.relay_judge_backlog($1::jsonb, $2::boolean)",
+											TK_ARGS(tk_relation_as_json(table->relation, NULL),
+													is_sent() ? "true" : "false")), 0, 0);
+	table->verdict = strcmp(verdict, "follow") == 0 ? TK_FOLLOW : strcmp(verdict, "pass") == 0 ? TK_PASS : TK_LEAVE_OUT;
+	table->was_sent = is_sent();
+}
+
+bool
+tk_has_outdated_verdict(const TkStreamedTable *table)
+{
+	return table->verdict != TK_FOLLOW && (!tk_is_backlog || table->was_sent != is_sent());
+}
+
 bool
 tk_admit_from_backlog(TkStreamedTable *table, char kind, StringInfoData body)
 {
@@ -76,7 +106,7 @@ tk_admit_from_backlog(TkStreamedTable *table, char kind, StringInfoData body)
 	bool		lacks_values;
 
 	tk_join_transaction();
-	if (table->fits_backlog && (kind == LOGICAL_REP_MSG_INSERT || !table->inserts_only) && !table->is_ignored &&
+	if (table->verdict == TK_PASS && (kind == LOGICAL_REP_MSG_INSERT || !table->inserts_only) && !table->is_ignored &&
 		has_fitting_values(change))
 		return true;
 	lacks_values = kind == LOGICAL_REP_MSG_UPDATE && !table->has_warned_of_values && leaves_values_alone(body);
@@ -91,13 +121,9 @@ tk_admit_from_backlog(TkStreamedTable *table, char kind, StringInfoData body)
 	return false;
 }
 
-void
-tk_note_backlog_descriptions(StringInfoData body)
+/* SQL: kafka.relay_streamed_position() returns pg_lsn.  It is 0/0 outside the apply worker. */
+Datum
+tk_relay_streamed_position(PG_FUNCTION_ARGS)
 {
-	LogicalRepTupleData row;
-
-	(void) logicalrep_read_insert(&body, &row);
-	tk_join_transaction();
-	(void) tk_relay_query("SELECT kafka.relay_judge_new_tables($1::jsonb)", TK_ARGS(row.colvalues[0].data));
-	tk_outdate_streamed_tables();
+	PG_RETURN_LSN(tk_streamed_commit);
 }

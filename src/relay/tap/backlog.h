@@ -1,6 +1,6 @@
 /*
  * backlog.h
- *	  Checks the changes that an adopted slot has from before the copies were created.
+ *	  Handles the changes of an adopted slot that the copies can't or needn't follow.
  */
 #ifndef TK_RELAY_TAP_BACKLOG_H
 #define TK_RELAY_TAP_BACKLOG_H
@@ -9,10 +9,13 @@
 
 #include "relay/tap/streamed.h"
 
-/* Returns whether the change fits today's copy.  Otherwise the pipelines that lack it are warned. */
-extern bool tk_admit_from_backlog(TkStreamedTable *table, char kind, StringInfoData body);
+/* Sets the table's verdict for its Relation message and the present transaction. */
+extern void tk_judge_backlog(TkStreamedTable *table);
 
-/* Takes the INSERT of table descriptions in the backlog.  Warns of new outbox tables that have come with rows. */
-extern void tk_note_backlog_descriptions(StringInfoData body);
+/* Has the stream left the part of the backlog for which the table's verdict holds? */
+extern bool tk_has_outdated_verdict(const TkStreamedTable *table);
+
+/* For a copy that doesn't follow: returns whether the change fits it.  Otherwise the pipelines that lack it are warned. */
+extern bool tk_admit_from_backlog(TkStreamedTable *table, char kind, StringInfoData body);
 
 #endif							/* TK_RELAY_TAP_BACKLOG_H */

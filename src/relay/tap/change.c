@@ -68,7 +68,7 @@ open_copy(TkStreamedChange *change)
 	if (nullable != NULL)
 	{
 		logicalrep_rel_close(change->map, NoLock);
-		if (tk_is_backlog)
+		if (change->table->verdict == TK_PASS)
 			ereport(ERROR,
 					(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 					 errmsg("an earlier change has null in a column that is now NOT NULL")));

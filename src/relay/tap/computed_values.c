@@ -288,7 +288,7 @@ tk_add_computed_values(TkStreamedTable *table, char kind, StringInfoData body)
 		change.old = read_row(&rows);
 	if (kind != LOGICAL_REP_MSG_DELETE)
 		change.new = read_row(&rows);
-	if (table->keeps_rows && !tk_is_backlog && (partial = list_partial_inputs(&change)) != NIL)
+	if (table->keeps_rows && (partial = list_partial_inputs(&change)) != NIL)
 		read_stored_inputs(&change, body, partial);
 	if (table->computed == NULL)
 		return body;			/* opening the copy has followed a migration */

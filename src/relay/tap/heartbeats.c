@@ -64,6 +64,7 @@ commit_heartbeat(const TkHeartbeat *heartbeat)
 	tk_outdate_streamed_tables();
 	tk_is_backlog = false;
 	reached = Max(reached, replorigin_session_get_progress(false));
+	tk_streamed_commit = Max(reached - 1, tk_tapped_relay->backlog_end);	/* the next commit may be at "reached" */
 	tk_join_transaction();
 	(void) tk_relay_query("SELECT kafka.relay_follow_heartbeat($1::jsonb)", TK_ARGS(describe_heartbeat(heartbeat)));
 	tk_origin_commit_end() = reached;
@@ -75,7 +76,7 @@ commit_heartbeat(const TkHeartbeat *heartbeat)
 	pgstat_report_stat(false);
 }
 
-/* An adopted slot's backlog is older than the copies, so no heartbeat comes amid it. */
+/* A successor's heartbeats are younger than the backlog of its slot, so none comes amid it. */
 bool
 tk_apply_heartbeats(TkStreamMessage next)
 {

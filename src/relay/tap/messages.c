@@ -126,12 +126,6 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 	TkStreamedTable *table;
 	TkApplying	applying = TK_APPLY;
 
-	if (id == message_table && tk_is_backlog)
-	{
-		if (tk_has_descriptions(message))
-			tk_note_backlog_descriptions(body);
-		return TK_APPLY_NOT;
-	}
 	if (id == message_table)
 		return pass_own_message(message);
 	tk_changed_table = id;
@@ -139,16 +133,16 @@ pass_change(TkStreamMessage message, char kind, StringInfoData body)
 	tk_report_table(table);
 	if (is_skipped)
 		tk_note_wrong_copy(table, "a transaction was skipped", TK_COPY_CHANGES);
-	else if (tk_is_backlog && !tk_admit_from_backlog(table, kind, body))
+	else if (table->verdict != TK_FOLLOW && !tk_admit_from_backlog(table, kind, body))
 		return TK_APPLY_NOT;
 	if (is_skipped || table->is_ignored || (table->inserts_only && kind != LOGICAL_REP_MSG_INSERT))
 		return TK_APPLY_NOT;
-	if (table->changeable != NULL && !tk_is_backlog)
+	if (table->changeable != NULL && table->verdict == TK_FOLLOW)
 		tk_follow_changed_types(table, body);
 	body = tk_add_computed_values(table, kind, body);
 	if (table->is_supplied)
 		tk_note_supplied_change(table);
-	if (!table->keeps_rows || tk_is_backlog)
+	if (!table->keeps_rows)
 		return pass_unstored(message, table, kind, body);
 	if (table->is_doubted || table->is_supplied || is_careful)
 		applying = tk_fit_change(table, kind, body);
@@ -194,7 +188,7 @@ map_truncated_tables(StringInfo body)
 		tk_report_table(table);
 		if (table != NULL && is_skipped)
 			tk_note_wrong_copy(table, "a transaction was skipped", TK_COPY_CHANGES);
-		else if (table != NULL && !tk_is_backlog)
+		else if (table != NULL && table->verdict == TK_FOLLOW)
 		{
 			MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
 

@@ -19,6 +19,7 @@
 
 #include "own_catalog/rows.h"
 #include "relay/doubts.h"
+#include "relay/tap/backlog.h"
 #include "relay/tap/relations.h"
 #include "relay/tap/streamed.h"
 #include "relay/tap/upstream.h"
@@ -58,11 +59,10 @@ static void
 follow_relation(TkStreamedTable *table)
 {
 	table->is_unfollowed = false;
+	table->generation = 0;
 	tk_join_transaction();
-	if (tk_is_backlog)
-		table->fits_backlog = tk_bool_at(tk_relay_query("SELECT kafka.relay_fits_backlog($1::jsonb)",
-														TK_ARGS(tk_relation_as_json(table->relation, NULL))), 0, 0);
-	else if (tk_follow_relation(table->relation, NULL))
+	tk_judge_backlog(table);
+	if (table->verdict == TK_FOLLOW && tk_follow_relation(table->relation, NULL))
 	{
 		if (tk_changing_xid != tk_streamed_xid)
 			tk_relay_commit();
@@ -91,7 +91,6 @@ tk_note_relation(StringInfo body, bool is_replayed)
 	};
 	table->relation = *body;
 	table->relation.data = memcpy(MemoryContextAllocZero(TopMemoryContext, body->len + 1), body->data, body->len);
-	table->generation = 0;
 	table->is_unfollowed = true;
 	if (!is_replayed)
 		follow_relation(table);
@@ -111,7 +110,7 @@ read_state(TkStreamedTable *table)
 	table->copy = row != NULL ? DatumGetObjectId(tk_get_value(row, "table")) : InvalidOid;
 	table->inserts_only = row != NULL && DatumGetBool(tk_get_value(row, "inserts_only"));
 	table->is_supplied = row != NULL && DatumGetBool(tk_get_value(row, "is_supplied"));
-	table->keeps_rows = !table->is_supplied || DatumGetBool(tk_get_value(row, "keeps_rows"));
+	table->keeps_rows = !table->is_supplied || (!tk_is_backlog && DatumGetBool(tk_get_value(row, "keeps_rows")));
 	table->is_empty = table->is_supplied && DatumGetBool(tk_get_value(row, "is_empty"));
 	table->is_unfilled = row != NULL && !DatumGetBool(tk_get_value(row, "filled"));
 	table->differs = row != NULL && DatumGetInt32(tk_get_value(row, "difference")) >= TK_COPY_KEYS;
@@ -185,7 +184,7 @@ map_to_copy(TkStreamedTable *table)
 		relation->nspname = get_namespace_name(get_rel_namespace(table->copy));
 		relation->relname = name;
 	}
-	else if (tk_is_backlog || !OidIsValid(table->copy))
+	else if (!OidIsValid(table->copy))
 	{
 		/* The TRUNCATE of a table without a copy must neither fail nor empty a namesake.  This table has no rows. */
 		relation->nspname = pstrdup(tk_tapped_relay->prefix);
@@ -193,7 +192,7 @@ map_to_copy(TkStreamedTable *table)
 	}
 	find_changeable_types(table, relation);
 	tk_map_computed_columns(table->copy, relation, &table->computed, &table->uncertain);
-	if ((tk_is_backlog && !table->fits_backlog) || !OidIsValid(table->copy))
+	if (table->verdict == TK_LEAVE_OUT || !OidIsValid(table->copy))
 		relation->natts = 0;
 	logicalrep_relmap_update(relation);
 }
@@ -219,7 +218,7 @@ tk_get_streamed_table(LogicalRepRelId id)
 
 	if (table == NULL)
 		elog(ERROR, "the source has sent a change of table %u without its Relation message", id);
-	if (table->is_unfollowed)
+	if (table->is_unfollowed || tk_has_outdated_verdict(table))
 		follow_relation(table);
 	if (table->generation != generation)
 	{

@@ -13,6 +13,14 @@
 #include "relay/copy_rows.h"
 #include "relay/tap/computed_columns.h"
 
+/* What becomes of a table's changes; see kafka.relay_judge_backlog().  Outside a backlog each copy follows. */
+typedef enum TkBacklogVerdict
+{
+	TK_FOLLOW,
+	TK_PASS,
+	TK_LEAVE_OUT
+} TkBacklogVerdict;
+
 typedef struct TkStreamedTable
 {
 	LogicalRepRelId id;			/* its OID at the source */
@@ -43,7 +51,8 @@ typedef struct TkStreamedTable
 	Bitmapset  *from_copy;		/* the columns that the present change has computed with values of the copy */
 
 	/* For backlog.c */
-	bool		fits_backlog;	/* the Relation message fits today's description */
+	TkBacklogVerdict verdict;
+	bool		was_sent;		/* the verdict is from a transaction that all lost pipelines have sent */
 	XLogRecPtr	warned_until;	/* leaving out a change from before this position needs no further warning */
 	bool		has_warned_of_values;	/* nor does an UPDATE without its TOASTed values */
 

@@ -16,7 +16,7 @@ use TransactionalKafka;
 
 our @EXPORT = qw(new_source new_hosted_source new_relay address_of create_relay catch_up relay_becomes has_copies
   list_leftovers list_changes fold_topic try_sql open_session run_hint stop_applying migrate_unreported prepare_source
-  run_script_hint stores_rows store_argument repeat_unstored count_scanned lose_relay await_files await_notes
+  run_script_hint stores_rows store_argument repeat_unstored count_scanned lose_relay await_files await_notes read_notes
   create_storing_relay withhold_values read_no_values rewrite_unexplained);
 
 my $json = JSON::XS->new->canonical->allow_nonref;
@@ -212,13 +212,21 @@ SQL
 # With "confirm": "kafka" the slot passes a position only when the notes for a successor are newer.
 sub await_notes
 {
-	my ($source) = @_;
+	my ($source, $name) = @_;
 	my $position = query($source, 'SELECT pg_current_wal_lsn()');
+	my $slots    = "pg_replication_slots WHERE slot_name ^@ 'kafka_relay_" . ($name // '') . "'";
 
 	query($source, 'SELECT pg_current_xact_id()');    # an idle source would stay at that position
-	wait_until { query($source, "SELECT count(*) FROM pg_replication_slots WHERE confirmed_flush_lsn > '$position'") }
-	'the notes';
+	wait_until { query($source, "SELECT count(*) FROM $slots AND confirmed_flush_lsn > '$position'") } 'the notes';
 	return;
+}
+
+# Returns the text of the notes that a successor of this relay would find.
+sub read_notes
+{
+	my ($relay, $source) = @_;
+
+	return query($source, 'TABLE kafka_relay_' . query($relay, 'SELECT name FROM kafka.relay') . '.message');
 }
 
 # Kills the relay, and deletes its data directory unless the test wants the relay to come back. Most tests

@@ -184,14 +184,19 @@ is(list_events(), '1 2 3 4 5 6', 'each event comes once');
 is(list_rows('stored'), join(' ', 'r{id:1}', map { "c{id:$_}" } 2 .. 6), '... and each change, and no snapshot');
 is(list_rows('people') =~ s/b:null,//gr, list_rows('stored'), 'a renamed column stays hidden');
 is(list_rows('narrow'), $filters ? 'c{id:1}' : 'c{id:1} c{id:777000}', '... and so does a filtered row');
-is(list_rows('reused') . list_rows('removed'), '', '... and a column that may be a hidden one, and a removed table');
-is(list_rows('widened'), 'c{id:2,v:2}', "a migrated table sends the changes that fit today's columns");
-is(list_rows('moods'), 'c{id:3,mood:glad} dnull {id:2}', "... and today's values");
-is(list_rows('mild'), 'c{id:1,size:s,v:a,w:null}', '... also after a new column without a value');
-is(list_rows('parted') . list_rows('born'), 'c{id:2}r{id:1}', '... and a new table its rows');
+is(list_rows('reused'),  'c{id:1}', '... and a hidden column that was replaced');
+is(list_rows('removed'), '',        '... and a removed table');
+is(list_rows('widened'), 'c{id:1} c{id:2,v:2}', 'a migrated table sends each change with the columns of its time');
+is(list_rows('moods'), 'c{id:1,mood:sad} c{id:2,mood:null} c{id:3,mood:glad} dnull {id:2}', '... and with those values');
+is(list_rows('mild'),   'c{id:1,size:s,v:a}', '... also before a new column without a value');
+is(list_rows('parted'), 'c{id:1} c{id:2}',    '... and so does a dropped partition');
+is(list_rows('born'),   'r{id:1}',            'a new table sends its rows');
 is(list_rows('whole'), 'r{id:1,v:1}', 'a DELETE whose key only the lost copy had is left out');
-is(list_warnings(), 'moods:skipped named2:renamed parted:partition_removed parted:skipped people:kept_hidden '
-	  . 'reused:kept_hidden reused:skipped twin:unmasked_copy warned:truncated whole:skipped widened:skipped',
+
+# The warning of part1's TRUNCATE comes only if the pipeline is quicker than the survey that finds its DROP.
+is(list_warnings() =~ s/ parted:truncated//r,
+	'moods:label_renamed named2:renamed named2:table_gone parted:partition_removed people:kept_hidden '
+	  . 'reused:kept_hidden twin:unmasked_copy warned:truncated whole:skipped widened:column_added',
 	'these tables have warnings');
 like(query($relay, q(SELECT reason FROM kafka.warnings WHERE kind = 'unmasked_copy')), qr/values that should be hidden/,
 	'an inherited warning about masks says what is at stake');

@@ -109,7 +109,7 @@ foreach my $root (qw(passed stored))
 		"$root: the detached tables get no topic");
 }
 is(list_ids('born'),     'c1',  'a new table gets no snapshot if the slot has all its rows');
-is(list_ids('reborn'),   'r1',  'a new table gets a snapshot if a migration has changed its rows');
+is(list_ids('reborn'),   'c1 r1',  'a new table gets a snapshot if a migration has changed its rows');
 is(query($relay, 'TABLE stored_2 ORDER BY id') =~ s/[|].*//gr, "21\n22", 'DETACH CONCURRENTLY is followed too');
 is(query($relay, 'SELECT count(*) FROM stored_1'), 3, "the detached table's copy is stored, as its root is");
 is(list_ids('unreported'), 'r10 c11', 'the survey finds an unreported DETACH');
@@ -125,9 +125,10 @@ is(query($relay, q(SELECT "table" FROM kafka.pipeline_tables WHERE "table"::text
 	'', "the outbox's former partitions stay out");
 is(list_warned('not_sent'), '', 'they leave no warning');
 is(query($relay, q(SELECT topic FROM kafka.written_topic WHERE topic ~ 'outbox_')), '', 'no topic has their rows');
-is(list_warned('skipped'), 'dropped_busy reborn widened',
-	'only the tables whose topics lack a change, or have one of the former root, get "skipped"');
-is(list_warned('partition_removed'), 'brief dropped dropped_busy passed stored unreported',
+is(list_ids($_), $_ eq 'widened' ? 'r10 c11 c21' : 'r10 c11', "$_: the root's topic gets its former partition's change")
+  foreach qw(dropped_busy widened);
+is(list_warned('skipped'), '', 'no topic lacks a change');
+is(list_warned('partition_removed'), 'brief dropped dropped_busy passed stored unreported widened',
 	'a warning tells of the rows that stay in a topic');
 
 is(list_ids('named'),   'c1', 'a table without a key gets its insert');
