@@ -30,6 +30,7 @@
 #include "relay/descriptions.h"
 #include "relay/entry.h"
 #include "relay/given_publications.h"
+#include "relay/publication_switch.h"
 #include "relay/readiness.h"
 #include "relay/source.h"
 #include "relay/subscribers.h"
@@ -285,7 +286,7 @@ take_allowed_publications(TkRelay *relay, const char *given)
 	return tk_text_at(parts, 0, 0);
 }
 
-/* Returns the other options.  An existing relay can get other publications, but keeps its way to follow the source. */
+/* Returns the other options.  An existing relay can get the option, but can't lose it. */
 static const char *
 take_given_publications(TkRelay *relay, const char *given)
 {
@@ -293,11 +294,10 @@ take_given_publications(TkRelay *relay, const char *given)
 
 	if (!tk_bool_at(parts, 0, 1))
 		return tk_text_at(parts, 0, 0);
-	if (relay->id != NULL && (relay->publications == NULL) != (tk_text_at(parts, 0, 2) == NULL))
+	if (relay->id != NULL && relay->publications != NULL && tk_text_at(parts, 0, 2) == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("relay \"%s\" was created %s the option \"publication\", and that cannot be changed", relay->name,
-						relay->publications != NULL ? "with" : "without"),
+				 errmsg("relay \"%s\" has the option \"publication\", and that cannot be changed", relay->name),
 				 errhint("Remove the relay and create it again. Its pipelines then send their tables anew.")));
 	relay->publications = tk_text_at(parts, 0, 2);
 	return tk_text_at(parts, 0, 0);
@@ -606,6 +606,7 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 	const char *given = get_options(fcinfo, 4);
 	TkRelay    *relay;
 	TkSource   *source;
+	const char *former_publications;
 	bool		has_new_patterns;
 	bool		has_new_publications;
 
@@ -616,8 +617,9 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED),
 				 errmsg("argument \"source\" is needed, because the relay's subscription was dropped")));
 	change_options(relay, given);
+	former_publications = tk_require_relay(name)->publications;
 	has_new_publications = relay->publications != NULL &&
-		strcmp(relay->publications, tk_require_relay(name)->publications) != 0;
+		(former_publications == NULL || strcmp(relay->publications, former_publications) != 0);
 	source = tk_connect_source(conninfo != NULL ? conninfo : relay->conninfo, relay->login, false, NULL);
 
 	/* The doubt is committed first, because nothing shows its cause once the publications are mended. */
@@ -629,6 +631,8 @@ tk_alter_relay(PG_FUNCTION_ARGS)
 							  "altered', has_lost => true)", TK_NO_ARGS);
 		tk_relay_commit();
 	}
+	if (has_new_publications && former_publications == NULL)
+		tk_switch_publications(source, relay);
 	if (conninfo != NULL && (relay->conninfo == NULL || strcmp(conninfo, relay->conninfo) != 0))
 		tk_store_conninfo(relay, conninfo);
 	change_patterns(relay, get_text(fcinfo, 2), get_text(fcinfo, 3));
@@ -675,6 +679,8 @@ tk_relay_check_change(PG_FUNCTION_ARGS)
 	if (relay->publications != NULL)
 	{
 		tk_check_given_publications(source, relay);
+		if (tk_require_relay(relay->name)->publications == NULL)
+			tk_check_publication_switch(source, relay);
 		tk_review_given_publications(source, relay);
 	}
 	else

@@ -18,7 +18,7 @@
  */
 #define FIND_YOUNG \
 	"SELECT pubname FROM pg_publication p, pg_replication_slots " \
-	"WHERE $1::jsonb ? pubname AND NOT $2::jsonb ? pubname AND slot_name = $3 " \
+	"WHERE $1::jsonb ? pubname AND ($2::jsonb ? pubname) IS NOT TRUE AND slot_name = $3 " \
 	"AND age(p.xmin) BETWEEN 0 AND age(catalog_xmin)"
 
 /* Lists all tables that $1 publishes with updates or deletes, and that have no replica identity. */
@@ -82,7 +82,7 @@ tk_check_given_publications(TkSource *source, const TkRelay *relay)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("%s", unfit),
 				 errhint("%s", hint)));
-	if (stored != NULL && stored->publications != NULL)
+	if (stored != NULL)
 		young = tk_source_query(source, FIND_YOUNG, TK_ARGS(relay->publications, stored->publications, relay->prefix));
 	if (young.nrows > 0)
 		ereport(ERROR,

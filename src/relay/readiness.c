@@ -303,12 +303,6 @@ check_name_in_kafka(TkSource *source, TkRelay *relay)
 	TkTextRows	slot = tk_source_query(source, "SELECT database = current_database() FROM pg_replication_slots "
 									   "WHERE slot_name = $1", TK_ARGS(relay->prefix));
 
-	if (tk_read_source_version(source, relay) != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_DUPLICATE_OBJECT),
-				 errmsg("the source has the objects of a relay \"%s\" without the option \"publication\"", relay->name),
-				 errhint("Choose another name, or leave that option out. If no relay needs these objects, run this at "
-						 "the source: %s", tk_propose_removal(tk_make_relay(relay->name)))));
 	if (slot.nrows > 0 && !tk_bool_at(slot, 0, 0))
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
@@ -316,6 +310,13 @@ check_name_in_kafka(TkSource *source, TkRelay *relay)
 				 errhint("Choose another name.")));
 	tk_require_free_slot(source, relay);
 	relay->lost = tk_find_lost_in_kafka(relay->name, relay->conninfo, relay->login);
+	if (relay->lost == NULL && has_claimed_objects(source, relay))
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("the source has the objects of a relay \"%s\" without the option \"publication\"", relay->name),
+				 errhint("Choose another name. To replace that relay, leave the option out, and add it afterwards. If no "
+						 "relay needs these objects, run this at the source: %s",
+						 tk_propose_removal(tk_make_relay(relay->name)))));
 	if (relay->lost == NULL && slot.nrows > 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_DUPLICATE_OBJECT),

@@ -27,6 +27,7 @@
 #define DROP_SLOT "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots " \
 	"WHERE slot_name = 'kafka_relay_NAME' AND database = current_database()"
 #define RELEASE(arguments) "SELECT kafka_relay_NAME.release(" arguments ")"
+#define PATIENTLY(statements) "BEGIN; SET LOCAL lock_timeout = '10s'; " statements "; COMMIT"
 #define PUBLICATIONS_OF(kind) "kafka_relay_NAME_" kind "0, kafka_relay_NAME_" kind "1, kafka_relay_NAME_" kind "2, " \
 	"kafka_relay_NAME_" kind "3, kafka_relay_NAME_" kind "4, kafka_relay_NAME_" kind "5, kafka_relay_NAME_" kind "6, " \
 	"kafka_relay_NAME_" kind "7"
@@ -146,11 +147,18 @@ tk_ask_for_publishing(TkSource *source, const TkRelay *relay, TkTextRows tables)
 }
 
 char *
+tk_propose_dropping_objects(const TkRelay *relay)
+{
+	return tk_fill_in_prefix(relay, TK_DROP_TRIGGERS "; " DROP_REST ";");
+}
+
+char *
 tk_propose_removal(const TkRelay *relay)
 {
-	if (relay->publications != NULL)
-		return tk_fill_in_prefix(relay, DROP_SLOT ";");
-	return tk_fill_in_prefix(relay, DROP_SLOT "; " TK_DROP_TRIGGERS "; " DROP_REST ";");
+	const char *drop_slot = tk_fill_in_prefix(relay, DROP_SLOT ";");
+
+	return relay->publications != NULL ? pstrdup(drop_slot) :
+		psprintf("%s %s", drop_slot, tk_propose_dropping_objects(relay));
 }
 
 char *
@@ -238,6 +246,8 @@ tk_raise_outdated_source(const TkRelay *relay, const char *failure)
 char *
 tk_propose_update(const TkRelay *relay)
 {
+	if (relay->publications != NULL)
+		return psprintf("Let the administrator run this at the source: %s", tk_propose_dropping_objects(relay));
 	if (relay->role != NULL)
 		return tk_propose_script(relay, relay->role);
 	return psprintf("The relay tries the update by itself. If its role lacks a right, make that role the owner of "
@@ -449,23 +459,29 @@ tk_drop_source_slot(TkSource *source, const TkRelay *relay)
 	(void) tk_ask_source(source, relay, DROP_SLOT, TK_NO_ARGS);
 }
 
-/* After a failed creation the objects serve the next attempt.  Those of an older version can leave no note. */
-static void
-release_objects(TkSource *source, const TkRelay *relay)
+/*
+ * A role that doesn't own the objects only releases them.  After a failed creation they serve the next attempt.  Those
+ * of an older version can leave no note.
+ *
+ * Once the triggers are gone, no new DDL needs the schema, whose removal may wait for older DDL.
+ */
+bool
+tk_drop_source_objects(TkSource *source, const TkRelay *relay)
 {
-	bool		leaves_note = relay->created && compare_versions(source, relay) >= 0;
+	bool		leaves_note;
 
-	(void) tk_ask_source(source, relay, "SET lock_timeout = '10s'", TK_NO_ARGS);
-	(void) tk_ask_source(source, relay, leaves_note ? RELEASE("is_removed => true") : RELEASE(""), TK_NO_ARGS);
-	if (relay->created)
-		ereport(WARNING,
-				(errmsg("only the administrator can remove the schema and the event triggers of relay \"%s\"",
-						relay->name),
-				 errdetail("The slot and the publications are dropped, and the other objects do nothing."),
-				 errhint("As the administrator, run this in the source's database: %s", tk_propose_removal(relay))));
+	if (tk_find_limited_role(source, relay) == NULL || !has_own_schema(source, relay))
+	{
+		(void) tk_ask_source(source, relay, TK_DROP_TRIGGERS, TK_NO_ARGS);
+		(void) tk_ask_source(source, relay, PATIENTLY(DROP_REST), TK_NO_ARGS);
+		return true;
+	}
+	leaves_note = relay->created && relay->publications == NULL && compare_versions(source, relay) >= 0;
+	(void) tk_ask_source(source, relay, leaves_note ? PATIENTLY(RELEASE("is_removed => true")) : PATIENTLY(RELEASE("")),
+						 TK_NO_ARGS);
+	return false;
 }
 
-/* Once the triggers are gone, no new DDL needs the schema, whose removal may wait for older DDL. */
 void
 tk_remove_from_source(const TkRelay *relay)
 {
@@ -474,13 +490,12 @@ tk_remove_from_source(const TkRelay *relay)
 	if (!tk_belongs_to_other(source, relay))
 	{
 		tk_drop_source_slot(source, relay);
-		if (tk_find_limited_role(source, relay) != NULL && has_own_schema(source, relay))
-			release_objects(source, relay);
-		else
-		{
-			(void) tk_ask_source(source, relay, TK_DROP_TRIGGERS, TK_NO_ARGS);
-			(void) tk_ask_source(source, relay, "SET lock_timeout = '10s'; " DROP_REST, TK_NO_ARGS);
-		}
+		if (!tk_drop_source_objects(source, relay) && relay->created)
+			ereport(WARNING,
+					(errmsg("only the administrator can remove the schema and the event triggers of relay \"%s\"",
+							relay->name),
+					 errdetail("The slot and the publications are dropped, and the other objects do nothing."),
+					 errhint("As the administrator, run this in the source's database: %s", tk_propose_removal(relay))));
 	}
 	tk_close_source(source);
 }

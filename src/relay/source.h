@@ -139,6 +139,10 @@ extern void tk_update_source(TkSource *source, const TkRelay *relay);
 /* Waits a little for the slot's last user to leave.  Raises an error if the slot stays in use. */
 extern void tk_drop_source_slot(TkSource *source, const TkRelay *relay);
 
+/* Removes all objects but the slot.  Returns false if it has left some that only the administrator can drop. */
+extern bool tk_drop_source_objects(TkSource *source, const TkRelay *relay);
+extern char *tk_propose_dropping_objects(const TkRelay *relay);
+
 /* Removes the slot and all other objects, unless they belong to another relay. */
 extern void tk_remove_from_source(const TkRelay *relay);
 

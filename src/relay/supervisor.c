@@ -33,6 +33,7 @@
 #include "relay/entry.h"
 #include "relay/handover.h"
 #include "relay/meeting.h"
+#include "relay/publication_switch.h"
 #include "relay/ranges/reader.h"
 #include "relay/ranges/turn.h"
 #include "relay/renewal.h"
@@ -139,18 +140,21 @@ has_same_subscription(void)
 		present->login == relay->login;
 }
 
+/* A relay with the option "publication" needs no objects.  *is_done stays false if it must wait to remove them. */
 static bool
-update_source(void *arg)
+update_source(void *is_done)
 {
-	tk_update_source(tk_control, relay);
+	if (relay->publications == NULL)
+		tk_update_source(tk_control, relay);
+	*(bool *) is_done = relay->publications == NULL || tk_leave_own_publications(tk_control, relay);
 	return true;
 }
 
 /* Returns why the update has failed, or NULL. */
 static const char *
-try_update(void)
+try_update(bool *is_done)
 {
-	const ErrorData *error = tk_try_subtransaction(update_source, NULL);
+	const ErrorData *error = tk_try_subtransaction(update_source, is_done);
 
 	if (error == NULL)
 		return NULL;
@@ -174,7 +178,8 @@ require_usable_objects(void)
 		tk_raise_outdated_source(relay, NULL);
 	if (tk_now_us() >= update_us)
 	{
-		const char *cause = try_update();
+		bool		is_done;
+		const char *cause = try_update(&is_done);
 
 		if (cause == NULL)
 			return;
@@ -283,12 +288,13 @@ follow_source(void)
 		begin_transaction();
 		if (!has_same_subscription() || tk_renew_invalidated_slot(relay))
 			return;
-		if (relay->publications == NULL && tk_has_source_objects() && tk_now_us() >= update_us)
+		if (tk_has_source_objects() && tk_now_us() >= update_us)
 		{
-			const char *failure = try_update();
+			bool		is_done = false;
+			const char *failure = try_update(&is_done);
 
 			tk_show_failed_update(failure);
-			update_us = failure != NULL ? tk_deadline_in(UPDATE_RETRY_MS) : PG_INT64_MAX;
+			update_us = failure != NULL ? tk_deadline_in(UPDATE_RETRY_MS) : is_done ? PG_INT64_MAX : 0;
 		}
 		if (state.error.count != seen.error.count && !relay->adopts)
 		{

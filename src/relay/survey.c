@@ -269,11 +269,11 @@ queue_reading(const Survey *survey, bool replaces_discarded)
 }
 
 /* Pipelines must know the excluded tables, to hold back what a migration makes of them (publishing/originals.c). */
-static void
-note_excluded_tables(const TkRelay *relay)
+void
+tk_note_excluded_tables(const TkRelay *relay)
 {
 	const char *with_partitions = relay->publications != NULL ? "true" : "false";
-	const char *tables = tk_text_at(tk_source_query(tk_control, excluded_tables,
+	const char *tables = tk_text_at(tk_source_query(tk_control, tk_fill_in_prefix(relay, excluded_tables),
 													TK_ARGS(relay->exclude, with_partitions)), 0, 0);
 
 	if (tables != NULL)
@@ -325,7 +325,7 @@ tk_survey_source(const TkRelay *relay, bool is_current)
 		((state.messages != last.messages || survey.retries) && find_stale(&survey, last.versions)))
 		has_queued = compare_catalogs(&survey, has_discarded);
 	if (relay->exclude != NULL && (has_migrated || tk_now_us() >= last.excluded_us))
-		note_excluded_tables(relay);
+		tk_note_excluded_tables(relay);
 	if (state.messages != last.messages)
 		(void) tk_relay_query("SELECT kafka.relay_forget_streamed($1::pg_snapshot)", TK_ARGS(survey.snapshot));
 	tk_relay_commit();

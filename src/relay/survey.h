@@ -22,6 +22,9 @@ extern long tk_ms_until_survey(const TkRelayState *state);
  */
 extern void tk_survey_source(const TkRelay *relay, bool is_current);
 
+/* Stores which tables "exclude" keeps out at present.  Each survey does so after a migration. */
+extern void tk_note_excluded_tables(const TkRelay *relay);
+
 /* For a session whose heartbeat has arrived after a survey: have the copies followed all that this survey has found? */
 extern bool tk_is_survey_followed(void);
 

@@ -99,7 +99,8 @@ COMMENT ON FUNCTION kafka.relay_propose_adding(jsonb, jsonb, text[], boolean) IS
 --
 -- The membership is a hash of the routes that bring inserts, updates and deletes, so it changes whenever the stream may
 -- have a gap.  Only a table that a publication names can't be unlogged for a while.  SET LOGGED gives any other one a
--- new TOAST table, whereas VACUUM FULL and TRUNCATE keep that.
+-- new TOAST table, whereas VACUUM FULL and TRUNCATE keep that.  The membership's "age" tells since when the table has
+-- had a route for each of its operations.
 CREATE FUNCTION kafka.relay_judge_routes(facts jsonb, t jsonb) RETURNS jsonb
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -132,6 +133,10 @@ BEGIN
 		'memberships', jsonb_build_array(jsonb_build_object('kind', 'given', 'is_narrowed', false,
 			'oid', ('x' || left(md5(concat(routes #> '{insert, id}', routes #> '{update, id}',
 				routes #> '{delete, id}')), 8))::bit(32)::bigint | 1,
+			'age', (SELECT min(age) FROM (
+				SELECT max(CASE WHEN rank > 2 THEN least(age, (t #>> '{origin, named_age}')::bigint) ELSE age END)
+				FROM kafka.relay_list_routes(facts, t), jsonb_array_elements_text(publication -> 'operations') operation
+				GROUP BY operation) oldest (age)),
 			'sends_truncate', routes ? 'truncate' AND (routes #> '{insert, is_named}' = 'true' OR t -> 'toast' <> '0'),
 			'writer', concat(routes #>> '{truncate, id}', CASE WHEN routes #> '{insert, is_named}' = 'false'
 				THEN ' ' || (t ->> 'toast') END))),
