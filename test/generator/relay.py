@@ -91,13 +91,15 @@ def list_relay_warnings(scenario):
 
     Without an immediate key all columns identify a row, so a rewrite of any of them makes new keys. A copy that lacks
     the values for a NOT NULL is emptied, and so can't tell that no key has gone. Until a copy that has moved to another
-    publication is compared, the relay doesn't trust its TOASTed values.
+    publication is compared, the relay doesn't trust its TOASTed values. If one survey finds both ADD COLUMN and a
+    rewrite of that column, it finds a new column with values.
     """
     script = "\n".join(step.sql for step in list_steps(scenario))
     is_doubted = scenario["new_values"] or NEEDS_PUBLISHING.search(script)
     lacks_key = (scenario["keyless"] or scenario["identity"] == "deferrable_key" or scenario["new_keys"]
                  or re.search("NOT NULL DEFAULT|SET NOT NULL", script))
     kinds = {"truncated": scenario["truncated_tree"],
+             "column_added": scenario["new_values"] and re.search(r"TABLE \S+ ADD (?!PRIMARY|CONSTRAINT)", script),
              "value_missing": "toasted" in scenario.features and is_doubted,
              "rows_missing": scenario["new_values"] and not scenario["outbox"] or scenario["misplaced"],
              "skipped": scenario["new_values"] and lacks_key or scenario["misplaced"]}

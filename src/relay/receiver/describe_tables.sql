@@ -169,7 +169,8 @@ BEGIN
 			'partitions', CASE t ->> 'kind' WHEN 'p' THEN t -> 'partitions' END)
 			|| kafka.relay_describe_generated(facts, t) || kafka.relay_describe_publishing(facts, t, membership)))
 		|| jsonb_strip_nulls(jsonb_build_object('birth', t -> 'birth',
-			'stamps', CASE t ->> 'kind' WHEN 'r' THEN kafka.relay_stamp_table(t, membership) END,
+			'stamps', CASE t ->> 'kind' WHEN 'r' THEN kafka.relay_stamp_table(t, membership)
+				WHEN 'p' THEN jsonb_build_object('versions', kafka.relay_stamp_table(t, NULL) -> 'versions') END,
 			'inserts_published', CASE WHEN membership IS NULL AND t @> '{"kind": "r", "persistence": "p"}' THEN (
 				SELECT true FROM unnest(kafka.relay_climb_partitions(facts, t)) above
 				WHERE kafka.relay_find_membership(above) -> 'is_narrowed' = 'false' LIMIT 1) END));

@@ -18,29 +18,56 @@ LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION kafka.relay_find_column(jsonb, text, jsonb) IS 'internal: a column of a description';
 
--- Lists the columns that a message with these names may have, each with its first and last possible place there.
+-- Returns the numbers of the columns that have had their present names in any message between two descriptions.
 --
 -- Equal names prove nothing, because a column can be renamed and renamed back.  But a RENAME writes the column's row
--- in pg_attribute.  If that row is older than the message, the message has the column's present name, and this name
--- gives the column's "proven" place.
--- The row is older if it is "steady" (../tap/relations.c), or if both descriptions have the same part of the stamp
--- "versions" for it.  That stamp (describe_tables.sql) says nothing of the row of a column with a default.
+-- in pg_attribute.  That row is older than the message if it is "steady" (../queries/table_history.sql), or if both
+-- descriptions have the same part of the stamp "versions" for it.  That stamp (describe_tables.sql) says nothing of the
+-- row of a column with a default.
+CREATE FUNCTION kafka.relay_list_unrenamed(earlier jsonb, later jsonb) RETURNS integer[]
+LANGUAGE plpgsql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+	old_versions text := earlier #>> '{stamps, versions}';
+	new_versions text := later #>> '{stamps, versions}';
+BEGIN
+	RETURN ARRAY(
+		SELECT number
+		FROM jsonb_to_recordset(later -> 'columns') n (number integer, name text, "default" jsonb, inputs jsonb)
+			LEFT JOIN jsonb_to_recordset(earlier -> 'columns') o (number integer, name text) USING (number)
+		WHERE later -> 'steady' @> to_jsonb(number) AND coalesce(o.name, n.name) = n.name
+			OR o.name = n.name AND coalesce(n."default", n.inputs, later -> 'expressions' -> number::text) IS NULL
+				AND substr(old_versions, 8 * number - 7, 8) = nullif(substr(new_versions, 8 * number - 7, 8), ''));
+END $$;
+COMMENT ON FUNCTION kafka.relay_list_unrenamed(jsonb, jsonb) IS 'internal: the columns whose names a message must have';
+
+-- Returns the later description of an attached partition, in which a column is steady if its root's has kept its name.
+-- ATTACH writes the rows of all the partition's columns, so the partition alone proves nothing for some time.
+CREATE FUNCTION kafka.relay_take_roots_proof(later jsonb, earlier_root jsonb, later_root jsonb) RETURNS jsonb
+LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
+	SELECT later || jsonb_build_object('steady', coalesce(later -> 'steady', '[]') || to_jsonb(ARRAY(
+		SELECT own.number
+		FROM jsonb_to_recordset(later -> 'columns') own (number integer, name text)
+			JOIN jsonb_to_recordset(later_root -> 'columns') root (number integer, name text) USING (name),
+			kafka.relay_list_unrenamed(kafka.relay_recall_reading(earlier_root, '{}'), later_root) unrenamed
+		WHERE root.number = ANY (unrenamed))))
+$$;
+COMMENT ON FUNCTION kafka.relay_take_roots_proof(jsonb, jsonb, jsonb) IS
+'internal: proves the names of a partition''s columns by its root';
+
+-- Lists the columns that a message with these names may have, each with its first and last possible place there.  The
+-- name of a column that was not renamed gives its "proven" place.
 CREATE FUNCTION kafka.relay_list_candidates(earlier jsonb, later jsonb, names text[], OUT number integer,
 	OUT old_name text, OUT new_name text, OUT first_place bigint, OUT last_place bigint)
 RETURNS SETOF record LANGUAGE sql IMMUTABLE PARALLEL SAFE SET search_path = pg_catalog, pg_temp AS $$
 	WITH possible AS (
-		SELECT number, o.name AS old_name, n.name AS new_name, number > last_number AS is_added,
-			CASE WHEN o.name = n.name AND (steady @> to_jsonb(number) OR (
-				substr(old_versions, 8 * number - 7, 8) = nullif(substr(new_versions, 8 * number - 7, 8), '')
-				AND coalesce(n."default", n.inputs, expressions -> number::text) IS NULL))
-			THEN array_position(names, n.name) END AS proven
-		FROM (SELECT (earlier -> 'last_column')::integer, earlier #>> '{stamps, versions}',
-					later #>> '{stamps, versions}', later -> 'steady', later -> 'expressions' OFFSET 0
-				) d (last_number, old_versions, new_versions, steady, expressions)
+		SELECT number, coalesce(o.name, names[proven]) AS old_name, n.name AS new_name, number > last_number AS is_added,
+			proven
+		FROM (SELECT (earlier -> 'last_column')::integer, kafka.relay_list_unrenamed(earlier, later) OFFSET 0
+				) d (last_number, unrenamed)
 			CROSS JOIN generate_series(1, greatest(last_number, (later -> 'last_column')::integer)) g (number)
 			LEFT JOIN jsonb_to_recordset(earlier -> 'columns') o (number integer, name text) USING (number)
-			LEFT JOIN jsonb_to_recordset(later -> 'columns')
-				n (number integer, name text, "default" jsonb, inputs jsonb) USING (number)
+			LEFT JOIN jsonb_to_recordset(later -> 'columns') n (number integer, name text) USING (number)
+			CROSS JOIN LATERAL (SELECT CASE WHEN number = ANY (unrenamed) THEN array_position(names, n.name) END) p (proven)
 		WHERE coalesce(o.name, n.name) IS NOT NULL OR number > last_number
 	), counted AS (
 		-- If the message has this column, it has at least and at most so many columns on each side of it.  Columns

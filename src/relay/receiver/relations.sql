@@ -421,6 +421,11 @@ BEGIN
 	catalog := catalog || jsonb_build_object('references', kafka.relay_recall_names(catalog -> 'references', catalog),
 		'types', kafka.relay_recall_names(catalog -> 'types', catalog));
 	hidden := ARRAY(SELECT unnest(kafka.relay_list_hidden(copy)) FROM unnest(line.copies) copy);
+	IF leaf.earlier ? 'bound' AND leaf.earlier -> 'parents' = leaf.later -> 'parents' AND leaf.copy IS NOT NULL
+		AND NOT infers_placements AND NOT (line.earlier[1] ? 'adopted' AND kafka.relay_is_backlog())
+	THEN
+		leaf.later := kafka.relay_take_roots_proof(leaf.later, line.earlier[1], line.later[1]);
+	END IF;
 	IF leaf.copy IS NULL AND leaf.later IS NOT NULL AND (NOT leaf.earlier ? 'bound' OR line.copies[1] IS NULL) THEN
 		leaf.earlier := kafka.relay_keep_streamed_columns(leaf.earlier, leaf.later, kafka.relay_list_columns(relation),
 			kafka.relay_recall_reading('{"columns": [], "last_column": 0}', '{}'));

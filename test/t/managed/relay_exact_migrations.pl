@@ -92,4 +92,26 @@ migrate('ALTER TABLE T DROP seat, ADD seat bigint; UPDATE T SET seat = 1 WHERE i
 has_equal_topics('seat', 'a replaced column');
 is(query($relay, 'SELECT id, seat FROM stored WHERE seat IS NOT NULL'), '1|1', '... and so does the copy');
 
+# A table with another order of columns is filled and attached while the relay is down. Its own catalog rows don't tell
+# which column is the hidden one, but those of its root do.
+query($source, <<'SQL');
+CREATE TABLE cards (id int PRIMARY KEY, pin text, note text) PARTITION BY LIST (id);
+CREATE TABLE cards_1 PARTITION OF cards FOR VALUES IN (1);
+SQL
+query($relay, q(CALL kafka.alter_relay('rem', options => '{"event_triggers": true}')));
+catch_up($relay);
+query($relay, q(SELECT kafka.set_table('rem', 'cards', '{"mask": {"pin": "omit"}}')));
+$relay->stop;
+query($source, $_) foreach split /\n/, <<'SQL';
+CREATE TABLE cards_new (gone int, note text, pin text, id int PRIMARY KEY); ALTER TABLE cards_new DROP gone
+INSERT INTO cards_new VALUES ('old', 'secret', 2)
+ALTER TABLE cards ATTACH PARTITION cards_new DEFAULT
+INSERT INTO cards VALUES (3, 'secret', 'new')
+SQL
+$relay->start;
+catch_up($relay);
+is_deeply({ map { (split)[-1] =~ tr/"//dr => 1 } list_changes('rem.public.cards') },
+	{ '{id:2,note:old}' => 1, '{id:3,note:new}' => 1 }, 'an attached table hides the masked column, and no other one');
+is(query($relay, q(SELECT kind FROM kafka.warnings WHERE "table" = 'cards'::regclass)), '', '... and causes no warning');
+
 done_testing();
