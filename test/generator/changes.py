@@ -7,6 +7,7 @@ of all of a scenario's topics and partitions have one order.
 import collections
 import itertools
 import json
+import re
 from dataclasses import dataclass, field, replace
 
 import compare
@@ -73,6 +74,17 @@ def describe(change):
     return f"{event.op} v={(event.after or event.before or {}).get('v')} {event.key!s:.100} in \"{change.topic}\""
 
 
+def may_withhold(scenario) -> bool:
+    """Could a relay be unable to tell a hidden column from the others? See "With a relay" in README."""
+    script = "\n".join(step.sql for step in scenario.steps if step.turn > 0)
+    return bool({"columns", "mask"} & set(scenario.features) and re.search(r"ALTER TABLE \S+ (ADD|RENAME)", script)
+                and re.search(r"DROP TABLE|ALTER TABLE \S+ DROP (?!CONSTRAINT)", script))
+
+
+def list_withheld(event: compare.Event) -> set[str]:
+    return {*event.unavailable, *(name for name, value in (event.after or {}).items() if value in compare.PLACEHOLDERS)}
+
+
 class Comparison:
     def __init__(self, scenario, theirs, ours, publishing, warned):
         """theirs: the changes of the source's pipeline. warned: what the relay's warnings have said of the table."""
@@ -112,6 +124,8 @@ class Comparison:
     def pair_changes(self):
         theirs, ours = (sorted(each, key=lambda change: change.place) for each in (self.theirs, self.ours))
         for expected, found in itertools.zip_longest([each for each in theirs if not self.is_excused(each)], ours):
+            if expected and found and may_withhold(self.scenario):
+                found = self.fill_withheld(expected, found)
             if not (expected and found) or self.identify(expected, found) != self.identify(found, expected):
                 self.fail("other change", f"{describe(found)} instead of {describe(expected)}")
                 return
@@ -120,6 +134,17 @@ class Comparison:
         for name, applies in (("compared", True), ("copied again", self.scenario.is_copied_again),
                               ("moved", "topic" in self.scenario["options"]), ("of outboxes", self.scenario["outbox"])):
             self.counts[name] += len(self.pairs) * bool(applies)
+
+    def fill_withheld(self, expected: Change, found: Change) -> Change:
+        """Gives the relay's change the source's values where it has withheld some. All others must still be equal."""
+        names = list_withheld(found.event) - list_withheld(expected.event)
+        if not (names and expected.event.after):
+            return found
+        self.counts["with withheld values"] += 1
+        after = {name: value for name, value in expected.event.after.items() if name in names}
+        after |= {name: value for name, value in found.event.after.items() if name not in names}
+        order = {name: after[name] for name in expected.event.after if name in after} | after
+        return replace(found, event=replace(found.event, after=order, unavailable=expected.event.unavailable))
 
     def identify(self, change, other):
         """A new topic also gets the earlier changes that a pipeline hasn't sent yet. And a Relation message

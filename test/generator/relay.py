@@ -237,7 +237,8 @@ class RoundWithRelay(Round):
         for scenario in scenarios:
             self.compare_changes(scenario, publishing)
         self.check_commit_order(scenarios)
-        mirrors = {scenario: self.mirror(scenario) for scenario in scenarios}
+        mirrors = {scenario: self.mirror(scenario) for scenario in scenarios
+                   if not scenario.comparison.counts["with withheld values"]}
         self.relay.scenarios = list(mirrors.values())
         Round.conclude(self.relay, self.relay.scenarios)
         super().conclude(scenarios)
