@@ -24,7 +24,6 @@
 #include "membership/concurrent.h"
 #include "membership/detaching.h"
 #include "membership/identities.h"
-#include "membership/predecessors.h"
 #include "membership/swaps.h"
 #include "own_catalog/journal.h"
 #include "pipelines/gate.h"
@@ -89,7 +88,6 @@ work_off_journal(bool preparing)
 	if (tk_list_notes(TK_NOTE_SENT_COLUMNS) != NIL)
 		report_sent_columns();
 	tk_settle_late_masks();
-	tk_judge_predecessors();
 	tk_report_warnings_and_repairs();
 	tk_check_productions();
 	XactReadOnly = read_only;

@@ -37,7 +37,6 @@
 #include "membership/held_back.h"
 #include "membership/identities.h"
 #include "membership/matching.h"
-#include "membership/predecessors.h"
 #include "membership/swaps.h"
 #include "membership/withheld.h"
 #include "options/option_values.h"
@@ -401,7 +400,7 @@ keep_earlier_keys(const TkDefinition *d, Oid relid, const TkVacated *vacated, bo
 	bool		has_members = tk_may_have_had_members(relid, vacated->options);
 
 	if (OidIsValid(vacated->relid) && vacated->relid != relid && !lost)
-		tk_note_predecessor(d, relid, vacated->relid);
+		tk_keep_keys_of_predecessor(d, relid, vacated->relid);
 	else if (vacated->relid != relid || has_members)
 		tk_keep_keys(d, relid, TK_LOSS_TABLE);
 	if (has_members && (vacated->relid == relid || !OidIsValid(vacated->relid)))

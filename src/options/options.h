@@ -68,7 +68,8 @@ typedef enum TkKeyLoss
 	TK_LOSS_DEPARTURE = 8,		/* a table has left; it counts as TK_LOSS_TABLE until the next one is judged */
 	TK_LOSS_UNLOGGED = 16,		/* it counts as TK_LOSS_TABLE once the server has restarted */
 	TK_LOSS_KEY = 32,			/* rows have got other keys or Kafka partitions */
-	TK_LOSS_DROPPED = 64		/* the table has taken the name of a dropped one */
+	TK_LOSS_DROPPED = 64,		/* the table has taken the name of a dropped one */
+	TK_LOSS_PREDECESSOR = 128	/* ... of another one; it counts as TK_LOSS_TABLE until that is dropped */
 } TkKeyLoss;
 
 /* How the subject is named under which a schema is registered */

@@ -55,7 +55,6 @@ typedef enum TkNoteKind
 	TK_NOTE_SENT_COLUMNS,		/* its columns may come to be sent otherwise there */
 	TK_NOTE_WARNING,			/* a table has got a warning, of which the client has not heard */
 	TK_NOTE_SPARED,				/* it has left the pipeline "other", and has kept a warning for now */
-	TK_NOTE_PREDECESSOR,		/* another table has taken its name in the pipeline "other" */
 	TK_NOTE_PRODUCTION,			/* produce() was called for it; relid is that of kafka.pipeline */
 	TK_NOTE_HEADERS,			/* set_headers() was called in the mode development; payload: Jsonb */
 	TK_NOTE_PIPELINE,			/* it is created or dropped; payload: TkPublication */

@@ -10,9 +10,13 @@
 
 #include "fmgr.h"
 
-#include "membership/predecessors.h"
 #include "own_catalog/relatives.h"
+#include "own_catalog/statement.h"
+#include "pipelines/gate.h"
 #include "publishing/sent_table.h"
+#include "publishing/vacated.h"
+#include "tables/sending.h"
+#include "warnings/kept_keys.h"
 #include "warnings/warnings.h"
 
 PG_FUNCTION_INFO_V1(tk_relay_warn_unpublished);
@@ -45,10 +49,27 @@ tk_relay_warn_unpublished(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* SQL: kafka.relay_keep_keys(copy regclass) returns void */
+/*
+ * SQL: kafka.relay_keep_keys(copy regclass) returns void
+ *
+ * The copy is about to be dropped, although the source may still have the table.  Another table may have taken one of
+ * its names, or may take one later.
+ */
 Datum
 tk_relay_keep_keys(PG_FUNCTION_ARGS)
 {
-	tk_keep_keys_of_survivor(PG_GETARG_OID(0));
+	Oid			relid = PG_GETARG_OID(0);
+	Privileged	saved;
+	const ListCell *lc;
+
+	tk_begin_section(&saved);
+	foreach(lc, tk_definitions_at_home())
+	{
+		tk_make_predecessor_archive(lfirst(lc), relid);
+		tk_keep_keys_of_vacated(lfirst(lc), list_make1_oid(relid), TK_LOSS_TABLE);
+		if (tk_publishes_table(lfirst(lc), relid))
+			tk_keep_keys(lfirst(lc), relid, TK_LOSS_TABLE);
+	}
+	tk_end_section(&saved);
 	PG_RETURN_VOID();
 }

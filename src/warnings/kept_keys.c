@@ -10,6 +10,14 @@
  * own, which count for whichever table has it.  Another row is for the tables that were absent when the pipeline lost
  * transactions.  No verification of a single table ends that one, and it counts only for the tables that come later.
  *
+ * The event of a swap names the old table, its "predecessor", and what it means depends on that table's present state:
+ *
+ *	ALTER TABLE orders RENAME TO orders_old;
+ *	ALTER TABLE orders_new RENAME TO orders;	-- the keys that orders_new lacks stay, for orders_old has their rows
+ *	DROP TABLE orders_old;						-- now these rows are gone on purpose
+ *
+ * An old table that outlasts ARCHIVE_DAYS is an archive, whose DROP is the work of a retention job.
+ *
  * kafka.written_tag says which table has written each tag last.  So the worker stores an event when a tag passes to
  * another table, even if no session has noticed that.
  *
@@ -37,6 +45,11 @@
 /* The earlier tables and keys of a scratch topic are those of earlier migrations, so these events protect nothing. */
 #define LOSSES_OF_SCRATCH (TK_LOSS_TABLE | TK_LOSS_UNLOGGED | TK_LOSS_KEY)
 
+#define ARCHIVE_DAYS 7
+
+/* The events with these causes have rows of their own, because they name a table. */
+#define LOSSES_OF_ONE_TABLE (TK_LOSS_DEPARTURE | TK_LOSS_PREDECESSOR)
+
 /* These remove rows on purpose.  For table_gone the next table of the topic is the event. */
 #define KINDS_WITHOUT_LOSS \
 	(TK_WARNING_BIT(TK_WARNING_TRUNCATED) | TK_WARNING_BIT(TK_WARNING_KEY_MISSING) | \
@@ -48,9 +61,10 @@ typedef struct Share
 	const TkDefinition *d;
 	const char *topic;
 	const char *tag;
+	Oid			table;			/* that has these keys now, if it is known */
 } Share;
 
-#define SHARE(...) ((Share) {__VA_ARGS__})
+#define SHARE(pipeline, of_topic, of_tag) ((Share) {.d = (pipeline), .topic = (of_topic), .tag = (of_tag)})
 
 /* topic: NULL for the table's present one */
 static Share
@@ -58,8 +72,10 @@ find_share(const TkDefinition *d, Oid table, const char *topic)
 {
 	const TkTableEntry *entry = tk_load_table_entry(d, table);
 	const TkKeyTag *tag = &tk_names_of_table(d, table, entry)->key_tag;
+	Share		share = SHARE(d, topic != NULL ? topic : tk_topic_of_table(d, table, entry), tag->field ? tag->value : NULL);
 
-	return SHARE(d, topic != NULL ? topic : tk_topic_of_table(d, table, entry), tag->field ? tag->value : NULL);
+	share.table = table;
+	return share;
 }
 
 /* Returns the rows of kafka.kept_keys or kafka.written_tag. */
@@ -91,6 +107,24 @@ get_causes(const TkRow *event)
 	return causes;
 }
 
+static Oid
+get_table(const TkRow *event)
+{
+	return tk_is_null(event, "table") ? InvalidOid : DatumGetObjectId(tk_get_value(event, "table"));
+}
+
+/* Does the event of a swap still protect keys?  It doesn't once the old table is gone, or has the topic again. */
+static bool
+has_predecessors_keys(const TkRow *event, Oid present)
+{
+	Oid			predecessor = get_table(event);
+
+	if ((get_causes(event) & TK_LOSS_PREDECESSOR) == 0 || (predecessor == present && OidIsValid(present)))
+		return false;
+	return SearchSysCacheExists1(RELOID, ObjectIdGetDatum(predecessor)) ||
+		GetCurrentTimestamp() - get_time(event) > ARCHIVE_DAYS * USECS_PER_DAY;
+}
+
 static int
 find_causes(Share share)
 {
@@ -98,11 +132,11 @@ find_causes(Share share)
 	ListCell   *lc;
 
 	foreach(lc, find_rows("kept_keys", share))
-		causes |= get_causes(lfirst(lc));
-	return causes & ~TK_LOSS_DEPARTURE;
+		causes |= get_causes(lfirst(lc)) | (has_predecessors_keys(lfirst(lc), share.table) ? TK_LOSS_TABLE : 0);
+	return (causes & ~LOSSES_OF_ONE_TABLE) | ((causes & TK_LOSS_PREDECESSOR) != 0 ? TK_LOSS_DROPPED : 0);
 }
 
-/* Events share a row, except departures.  It is a new one, because a verification may be about to delete the older. */
+/* Most events share a row.  It is a new one, because a verification may be about to delete the older. */
 static void
 store_event(Share share, int causes, Oid table, XLogRecPtr lsn)
 {
@@ -111,7 +145,7 @@ store_event(Share share, int causes, Oid table, XLogRecPtr lsn)
 	share.tag = share.tag != NULL ? share.tag : TK_WHOLE_TOPIC;
 	foreach(lc, find_rows("kept_keys", share))
 	{
-		if (((get_causes(lfirst(lc)) | causes) & TK_LOSS_DEPARTURE) == 0 && tk_delete_row(lfirst(lc)))
+		if (((get_causes(lfirst(lc)) | causes) & LOSSES_OF_ONE_TABLE) == 0 && tk_delete_row(lfirst(lc)))
 			causes |= get_causes(lfirst(lc));
 	}
 	tk_insert_row("kept_keys",
@@ -140,6 +174,40 @@ tk_keep_keys_of_warning(const TkDefinition *d, const TkWarning *warning)
 				 warning->kind == TK_WARNING_PARTITION_REMOVED ? TK_LOSS_PARTITION :
 				 warning->kind == TK_WARNING_REPLACED ? TK_LOSS_TABLE :
 				 warning->kind == TK_WARNING_UNLOGGED ? TK_LOSS_UNLOGGED : TK_LOSS_HISTORY);
+}
+
+void
+tk_keep_keys_of_predecessor(const TkDefinition *d, Oid table, Oid predecessor)
+{
+	bool		lives = SearchSysCacheExists1(RELOID, ObjectIdGetDatum(predecessor));
+
+	store_event(find_share(d, table, NULL), lives ? TK_LOSS_PREDECESSOR : TK_LOSS_DROPPED, predecessor,
+				GetXLogInsertRecPtr());
+}
+
+bool
+tk_has_predecessors_keys(const TkDefinition *d, Oid table)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_find_kept_keys(d, table, NULL))
+	{
+		if (has_predecessors_keys(lfirst(lc), table))
+			return true;
+	}
+	return false;
+}
+
+void
+tk_make_predecessor_archive(const TkDefinition *d, Oid predecessor)
+{
+	ListCell   *lc;
+
+	foreach(lc, tk_find_rows("kept_keys", TK_CELLS(TK_OF_PIPELINE(d->pipeline_id))))
+	{
+		if ((get_causes(lfirst(lc)) & TK_LOSS_PREDECESSOR) != 0 && get_table(lfirst(lc)) == predecessor)
+			tk_keep_keys_of_absent(d, tk_get_text(lfirst(lc), "topic"), tk_get_text(lfirst(lc), "tag"), TK_LOSS_TABLE);
+	}
 }
 
 void
@@ -254,15 +322,20 @@ void
 tk_store_written_tag(const TkDefinition *d, const char *topic, const char *tag, Oid table)
 {
 	List	   *rows = find_rows("written_tag", SHARE(d, topic, tag));
-	int			causes = judge_former_writers(rows, table);
+	bool		is_late = !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table));
+	ListCell   *lc;
 
-	if (causes != 0 && !SearchSysCacheExists1(RELOID, ObjectIdGetDatum(table)))
-		causes = TK_LOSS_DROPPED;
-	else
+	foreach(lc, rows)
+	{
+		Oid			former = get_table(lfirst(lc));
+		bool		lives = !is_late && SearchSysCacheExists1(RELOID, ObjectIdGetDatum(former));
+
+		if (former != table)
+			store_event(SHARE(d, topic, tag), lives ? TK_LOSS_PREDECESSOR : TK_LOSS_DROPPED, former, GetXLogInsertRecPtr());
+	}
+	if (!is_late)
 		give_tags(rows, table);
-	if (causes != 0)
-		store_event(SHARE(d, topic, tag), causes, table, GetXLogInsertRecPtr());
-	else if (rows == NIL)
+	if (rows == NIL)
 		tk_insert_row("written_tag",
 					  TK_CELLS(TK_OF_PIPELINE(d->pipeline_id), TK_CELL("topic", CStringGetTextDatum(topic)),
 							   TK_CELL("tag", CStringGetTextDatum(tag)), TK_CELL("table", ObjectIdGetDatum(table))));
@@ -293,7 +366,10 @@ tk_find_key_losses(const TkDefinition *d, Oid table, const char *topic)
 
 	causes |= find_causes(share);
 	if (share.tag != NULL)
-		causes |= find_causes(SHARE(d, topic, TK_WHOLE_TOPIC));
+	{
+		share.tag = TK_WHOLE_TOPIC;
+		causes |= find_causes(share);
+	}
 	return causes & ~TK_LOSS_UNLOGGED & ~tk_find_deletable_losses(d, entry);
 }
 

@@ -20,6 +20,14 @@ extern void tk_keep_keys_of_warning(const TkDefinition *d, const TkWarning *warn
 extern void tk_keep_keys(const TkDefinition *d, Oid table, TkKeyLoss cause);
 
 /*
+ * The table has just got the topic of another one.  The second function tells whether such a table's keys must still
+ * stay.  After the third they stay even if that table is dropped.
+ */
+extern void tk_keep_keys_of_predecessor(const TkDefinition *d, Oid table, Oid predecessor);
+extern bool tk_has_predecessors_keys(const TkDefinition *d, Oid table);
+extern void tk_make_predecessor_archive(const TkDefinition *d, Oid predecessor);
+
+/*
  * The table leaves its topic, which may get its records until the pipeline has passed this position.  When a table
  * comes, the second function removes and returns the rows of its own departures, and with of_others those of all.
  */

@@ -282,7 +282,9 @@ add_options(uint64 signature, const Facts *facts)
 	signature = add_bytes(signature, facts->d->raw_options, VARSIZE(facts->d->raw_options));
 	if (facts->entry != NULL)
 		signature = add_bytes(signature, facts->entry->options, VARSIZE(facts->entry->options));
-	return signature;
+
+	/* The DROP of a swap's old table lets stale keys go, as a new auto_delete does. */
+	return signature + tk_has_predecessors_keys(facts->d, facts->relid);
 }
 
 static int64

@@ -62,7 +62,8 @@ CREATE TABLE kafka.kept_keys (
 	topic text COLLATE "C" NOT NULL,
 	causes integer NOT NULL,			-- bits: 1 = a removed partition, 2 = a replaced table, 4 = another history,
 							-- 8 = "table" has left, with unsent changes up to lsn,
-							-- 16 = "table" was unlogged at lsn, 32 = a new key, 64 = a dropped table
+							-- 16 = "table" was unlogged at lsn, 32 = a new key, 64 = a dropped table,
+							-- 128 = "table" was replaced, and may still exist
 	latest timestamptz NOT NULL,
 	tag text COLLATE "C" NOT NULL DEFAULT '',	-- the keys' value in a key_field; '' = all keys,
 							-- '*' = those of tables that come to the topic later,

@@ -242,24 +242,33 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_begin_heir(integer) IS 'internal: lets a new pipeline continue a lost one';
 
--- Restores what the lost pipeline had stored about its topics, from the notes of kafka.relay_note_topics().  These rows
--- replace the heir's own rows for the same topics.
-CREATE FUNCTION kafka.relay_inherit_topics(id integer) RETURNS void
+-- Restores the lost pipeline's rows of one of the tables that kafka.relay_note_topics() reads.  They replace the heir's
+-- own rows for the same topics.  The old table of a swap, the "predecessor" in kafka.kept_keys, has another OID here.
+-- If it has no copy, the source may still have it, and so its keys stay for good.
+CREATE FUNCTION kafka.relay_inherit_rows(id integer, catalog name) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-	p kafka.pipeline := (SELECT r FROM kafka.pipeline r WHERE pipeline_id = id);
-	catalog name;
+	heir name := (SELECT name FROM kafka.pipeline WHERE pipeline_id = id);
 BEGIN
-	FOREACH catalog IN ARRAY '{written_topic, field_name, former_field, kept_keys}'::name[] LOOP
-		EXECUTE format('DELETE FROM kafka.%1$I WHERE pipeline_id = $1 '
-			'AND topic IN (SELECT r ->> ''topic'' FROM unnest($2) r); '
-			'INSERT INTO kafka.%1$I SELECT n.* FROM unnest($2) r, jsonb_populate_record(NULL::kafka.%1$I, r) n',
-				catalog)
-		USING id, ARRAY(SELECT note -> 'row' || jsonb_build_object('pipeline_id', p.pipeline_id)
-			FROM kafka.relay_list_lost(p.name, 'row') WHERE is_current AND note ->> 'of' = catalog);
-	END LOOP;
+	EXECUTE format('DELETE FROM kafka.%1$I WHERE pipeline_id = $1 '
+		'AND topic IN (SELECT r ->> ''topic'' FROM unnest($2) r); '
+		'INSERT INTO kafka.%1$I SELECT n.* FROM unnest($2) r, jsonb_populate_record(NULL::kafka.%1$I, r) n', catalog)
+	USING id, ARRAY(
+		SELECT note -> 'row' || jsonb_build_object('pipeline_id', relay_inherit_rows.id) || CASE
+			WHEN NOT note -> 'row' ? 'predecessor' THEN '{}'
+			WHEN "table" IS NULL THEN '{"causes": 2}' ELSE jsonb_build_object('table', "table"::oid) END
+		FROM kafka.relay_list_lost(heir, 'row')
+			LEFT JOIN kafka.relay_table ON source_oid = (note #>> '{row, predecessor}')::oid
+		WHERE is_current AND note ->> 'of' = catalog);
 END $$;
-COMMENT ON FUNCTION kafka.relay_inherit_topics(integer) IS 'internal: gives a pipeline the lost one''s rows on topics';
+COMMENT ON FUNCTION kafka.relay_inherit_rows(integer, name) IS 'internal: gives a pipeline the lost one''s rows on topics';
+
+CREATE FUNCTION kafka.relay_inherit_topics(id integer) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+	SELECT kafka.relay_inherit_rows(id, catalog)
+	FROM unnest('{written_topic, field_name, former_field, kept_keys}'::name[]) catalog
+$$;
+COMMENT ON FUNCTION kafka.relay_inherit_topics(integer) IS 'internal: gives a pipeline all these rows';
 
 -- Returns a row for each copy that the heir sends, with the work that the lost pipeline has left for it:
 --
@@ -360,7 +369,8 @@ RETURNS SETOF record LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp A
 			AND (t."table" IS NOT NULL OR (is_current AND root NOT IN (SELECT root FROM debts WHERE is_outbox))))
 	SELECT root, kind, (array_agg(why ORDER BY rank))[1],
 		CASE WHEN bool_and(member IS NOT NULL) THEN array_agg(member) ELSE '{}' END,
-		CASE WHEN bool_and(rank = 2) THEN (SELECT note -> 'repairs' -> kind FROM debts WHERE copy = causes.root) END
+		CASE WHEN bool_and(rank = 2)
+			THEN coalesce((SELECT note -> 'repairs' -> kind FROM debts WHERE copy = causes.root), '{}') END
 	FROM causes WHERE root IN (SELECT root FROM debts) GROUP BY 1, 2 ORDER BY 1, 2
 $$;
 COMMENT ON FUNCTION kafka.relay_list_heirs_warnings(kafka.pipeline, text, pg_lsn) IS
@@ -391,15 +401,18 @@ BEGIN
 
 	-- An inherited warning keeps the state of its repair, so that auto_repair doesn't repeat a finished one.  The
 	-- member 0 marks a warning whose only cause is a rewrite (../rewrites.c).  The trait 128 is TK_TRAIT_CHOSEN.
-	FOR w IN SELECT * FROM kafka.relay_list_heirs_warnings(p, gap, sent) LOOP
+	-- A warning stores an event that keeps stale keys, but an inherited one is no new event.  So the inherited warnings
+	-- come first, and the noted events replace the ones that they store.
+	FOR w IN SELECT * FROM kafka.relay_list_heirs_warnings(p, gap, sent) ORDER BY repair IS NULL LOOP
 		PERFORM kafka.relay_warn(id, w.root, w.kind, w.why, w.members);
+		PERFORM kafka.relay_inherit_rows(id, 'kept_keys') WHERE w.repair IS NOT NULL AND w.kind = 'replaced';
 		UPDATE kafka.warning
 		SET member = CASE WHEN w.repair ? 'only_rewritten' AND member = w.root THEN 0 ELSE member END,
 			traits = CASE WHEN w.repair ? 'chosen' THEN coalesce(traits, 0) | 128 ELSE traits END,
 			dismissed = w.repair ? 'dismissed',
 			(tried_with, failures, auto_repair) = (SELECT (w.repair -> 'tried_with')::bigint, 0,
 				'the repair on the lost relay has left this warning' WHERE w.repair ? 'tried_with')
-		WHERE pipeline_id = id AND "table" = w.root AND kind = w.kind AND w.repair IS NOT NULL;
+		WHERE pipeline_id = id AND "table" = w.root AND kind = w.kind AND w.repair <> '{}';
 	END LOOP;
 
 	-- Only unfinished snapshots begin again.  That of an outbox repeats the events that the lost pipeline has sent and

@@ -244,7 +244,9 @@ LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 		UNION ALL
 		SELECT 'former_field', to_jsonb(r) FROM kafka.former_field r WHERE pipeline_id = $1 AND type < 10000
 		UNION ALL
-		SELECT 'kept_keys', to_jsonb(r) FROM kafka.kept_keys r WHERE pipeline_id = $1 AND causes <> 0) r (name, stored)
+		SELECT 'kept_keys', to_jsonb(r) || jsonb_strip_nulls(jsonb_build_object('predecessor', source_oid::bigint))
+		FROM kafka.kept_keys r LEFT JOIN kafka.relay_table t ON t."table" = r."table" AND causes = 128
+		WHERE pipeline_id = $1 AND causes <> 0) r (name, stored)
 $$;
 COMMENT ON FUNCTION kafka.relay_note_topics(integer) IS 'internal: the notes on the topics of a pipeline';
 

@@ -96,7 +96,6 @@ ALTER TABLE swapped RENAME TO archived;
 ALTER INDEX swapped_pkey RENAME TO archived_pkey;
 ALTER TABLE aside.swapped SET SCHEMA public;
 COMMIT;
-DROP TABLE archived;
 
 DELETE FROM renamed WHERE id = 1;
 ALTER TABLE renamed RENAME TO moved;
@@ -137,7 +136,6 @@ SQL
 DROP TABLE archive_1;
 BEGIN; ALTER TABLE unlogged_1 SET UNLOGGED; DROP TABLE unlogged_1; COMMIT;
 BEGIN; ALTER TABLE undeleted RENAME TO former; CREATE TABLE undeleted (id int PRIMARY KEY, v text); COMMIT;
-DROP TABLE former;
 SQL
 	query($node, sprintf $operations, 'null');
 	warnings_become($node, <<"END", 'after drops and a swap while no deletes were sent, and of an unlogged partition');
