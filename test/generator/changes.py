@@ -124,7 +124,7 @@ class Comparison:
     def pair_changes(self):
         theirs, ours = (sorted(each, key=lambda change: change.place) for each in (self.theirs, self.ours))
         for expected, found in itertools.zip_longest([each for each in theirs if not self.is_excused(each)], ours):
-            if expected and found and may_withhold(self.scenario):
+            if expected and found and "skipped" in self.warned and may_withhold(self.scenario):
                 found = self.fill_withheld(expected, found)
             if not (expected and found) or self.identify(expected, found) != self.identify(found, expected):
                 self.fail("other change", f"{describe(found)} instead of {describe(expected)}")
@@ -144,7 +144,11 @@ class Comparison:
         after = {name: value for name, value in expected.event.after.items() if name in names}
         after |= {name: value for name, value in found.event.after.items() if name not in names}
         order = {name: after[name] for name in expected.event.after if name in after} | after
-        return replace(found, event=replace(found.event, after=order, unavailable=expected.event.unavailable))
+        unavailable = [name for name in found.event.unavailable if name not in names]
+        before = found.event.before and found.event.before | {
+            name: value for name, value in (expected.event.before or {}).items()
+            if name in names and found.event.before.get(name) is None}
+        return replace(found, event=replace(found.event, before=before, after=order, unavailable=unavailable))
 
     def identify(self, change, other):
         """A new topic also gets the earlier changes that a pipeline hasn't sent yet. And a Relation message

@@ -83,7 +83,8 @@ def invent_toasted_value(comparison):
 
 def withhold_value(comparison):
     change = find(comparison, lambda _, ours: ours.op == "u" and "p" in ours.after)[1]
-    return alter(comparison, change, unavailable=[*change.event.unavailable, "p"])
+    unwarned = {"warned": {"truncated"}} if changes.may_withhold(comparison.scenario) else {}
+    return alter(comparison, change, unavailable=[*change.event.unavailable, "p"]) | unwarned
 
 
 def unpublish(comparison):
