@@ -81,10 +81,11 @@ BEGIN
 	ELSIF has_new_membership AND earlier IS NOT NULL THEN
 		why := 'the source may not have published all its changes';
 	ELSIF received -> 'file' <> earlier -> 'file' OR EXISTS (
-		-- DROP EXPRESSION makes an old column appear.
-		SELECT FROM jsonb_array_elements(received -> 'columns') c
-		WHERE c -> 'number' <= earlier -> 'last_column'
-			AND NOT earlier -> 'columns' @> jsonb_build_array(jsonb_build_object('number', c -> 'number')))
+		-- DROP EXPRESSION makes an old column appear.  An adopted copy also gets dropped columns back (backlog.sql).
+		SELECT FROM jsonb_array_elements(received -> 'columns') c,
+			jsonb_build_array(jsonb_build_object('number', c -> 'number')) numbered
+		WHERE c -> 'number' <= earlier -> 'last_column' AND NOT earlier -> 'columns' @> numbered
+			AND (NOT earlier ? 'adopted' OR earlier -> 'generated_columns' @> numbered))
 	THEN
 		why := 'the source has rewritten it';
 	END IF;

@@ -56,12 +56,13 @@
 
 /*
  * Lists the name and the source's number of each column, and the table's file.  The list is empty while the table is in
- * doubt and its description was inferred from a Relation message, because the numbers may then be guesses.
+ * doubt and its description was inferred from a Relation message, because the numbers may then be guesses.  A refill, as
+ * after a lost disk, is no such doubt.
  */
 #define LIST_COLUMNS \
 	"SELECT c ->> 'name', c ->> 'number', description ->> 'file' " \
 	"FROM kafka.relay_table, jsonb_array_elements(description -> 'columns') c " \
-	"WHERE \"table\" = $1::oid AND (doubt IS NULL OR NOT description ? 'reading')"
+	"WHERE \"table\" = $1::oid AND (doubt IS NULL OR doubt_kind <= 'refill' OR NOT description ? 'reading')"
 
 /* A read for the UPDATEs of one table */
 typedef struct Read

@@ -33,6 +33,8 @@ sub create_tables
 
 	query($source, "CREATE TABLE $_->[0]$suffix (id int PRIMARY KEY, legacy int, state text DEFAULT 'unnoted');
 		INSERT INTO $_->[0]$suffix VALUES (1, 7, 'new')") foreach @histories;
+	query($source, "ALTER TABLE $_$suffix ADD body text; ALTER TABLE $_$suffix ALTER body SET STORAGE EXTERNAL;
+		UPDATE $_$suffix SET body = repeat('large', 1000)") foreach qw(adding dropping renaming);
 	return;
 }
 
@@ -151,6 +153,7 @@ foreach my $table ((map { $_->[0] } @histories), qw(moving_on moods people doome
 }
 like(list_records('lost', $_->[0]), qr/paid.*\n.*shipped/, "$_->[0]: its topic has both versions of the row")
   foreach @histories;
+unlike(list_records('lost', $_), qr/unavailable/, "$_: each UPDATE has its large value") foreach qw(adding dropping renaming);
 is(list_warnings('lost'), list_warnings('kept'), 'both relays have the same warnings');
 is(list_topics('lost'),   list_topics('kept'),   'both relays have written the same topics');
 is(list_records('lost', 'growing') =~ s/^c \S+ |"//gmr, "{id:1}\n{id:2}\n{id:3}",
