@@ -73,31 +73,6 @@ leaves_values_alone(StringInfoData update)
 	return false;
 }
 
-static bool
-is_sent(void)
-{
-	return tk_streamed_commit < tk_tapped_relay->sent_until;
-}
-
-void
-tk_judge_backlog(TkStreamedTable *table)
-{
-	const char *verdict = "follow";
-
-	if (tk_is_backlog)
-		verdict = tk_text_at(tk_relay_query("SELECT kafka.relay_judge_backlog($1::jsonb, $2::boolean)",
-											TK_ARGS(tk_relation_as_json(table->relation, NULL),
-													is_sent() ? "true" : "false")), 0, 0);
-	table->verdict = strcmp(verdict, "follow") == 0 ? TK_FOLLOW : strcmp(verdict, "pass") == 0 ? TK_PASS : TK_LEAVE_OUT;
-	table->was_sent = is_sent();
-}
-
-bool
-tk_has_outdated_verdict(const TkStreamedTable *table)
-{
-	return table->verdict != TK_FOLLOW && (!tk_is_backlog || table->was_sent != is_sent());
-}
-
 bool
 tk_admit_from_backlog(TkStreamedTable *table, char kind, StringInfoData body)
 {

@@ -18,8 +18,9 @@
 #include "utils/memutils.h"
 
 #include "own_catalog/rows.h"
+#include "relay/connection.h"
 #include "relay/doubts.h"
-#include "relay/tap/backlog.h"
+#include "relay/tap/apply_limit.h"
 #include "relay/tap/relations.h"
 #include "relay/tap/streamed.h"
 #include "relay/tap/upstream.h"
@@ -51,6 +52,33 @@ tk_outdate_streamed_tables(void)
 	generation++;
 }
 
+static bool
+is_sent(void)
+{
+	return tk_streamed_commit < tk_tapped_relay->sent_until;
+}
+
+/* Sets the table's verdict for its Relation message and the present transaction (backlog.c). */
+static void
+judge_backlog(TkStreamedTable *table)
+{
+	const char *verdict = "follow";
+
+	if (tk_is_backlog)
+		verdict = tk_text_at(tk_relay_query("SELECT kafka.relay_judge_backlog($1::jsonb, $2::boolean)",
+											TK_ARGS(tk_relation_as_json(table->relation, NULL),
+													is_sent() ? "true" : "false")), 0, 0);
+	table->verdict = strcmp(verdict, "follow") == 0 ? TK_FOLLOW : strcmp(verdict, "pass") == 0 ? TK_PASS : TK_LEAVE_OUT;
+	table->was_sent = is_sent();
+}
+
+/* Has the stream left the part of the backlog for which the table's verdict holds? */
+static bool
+has_outdated_verdict(const TkStreamedTable *table)
+{
+	return table->verdict != TK_FOLLOW && (!tk_is_backlog || table->was_sent != is_sent());
+}
+
 /*
  * A migration that precedes all changes of its transaction commits by itself, so that pipelines see it before them, as
  * they do in the source.  That commit doesn't move the origin.  After a crash the message comes again, and fits.
@@ -61,7 +89,7 @@ follow_relation(TkStreamedTable *table)
 	table->is_unfollowed = false;
 	table->generation = 0;
 	tk_join_transaction();
-	tk_judge_backlog(table);
+	judge_backlog(table);
 	if (table->verdict == TK_FOLLOW && tk_follow_relation(table->relation, NULL))
 	{
 		if (tk_changing_xid != tk_streamed_xid)
@@ -218,7 +246,7 @@ tk_get_streamed_table(LogicalRepRelId id)
 
 	if (table == NULL)
 		elog(ERROR, "the source has sent a change of table %u without its Relation message", id);
-	if (table->is_unfollowed || tk_has_outdated_verdict(table))
+	if (table->is_unfollowed || has_outdated_verdict(table))
 		follow_relation(table);
 	if (table->generation != generation)
 	{
