@@ -81,7 +81,7 @@ CREATE TABLE outbox (id int PRIMARY KEY, aggregatetype text, aggregateid text, t
 CREATE TABLE outbox1 PARTITION OF outbox DEFAULT;
 CREATE TYPE size AS ENUM ('s');
 CREATE TABLE mild (id int PRIMARY KEY, v varchar(5), size size);
-CREATE TABLE named (id int PRIMARY KEY);
+CREATE TABLE named (id int PRIMARY KEY); INSERT INTO named VALUES (1);
 CREATE TABLE whole (id int PRIMARY KEY, v int);
 INSERT INTO whole VALUES (1, 1);
 INSERT INTO warned VALUES (1);
