@@ -176,6 +176,13 @@ typedef struct TkPipelineOptions
 	List	   *misreadings;	/* of TkMisreading: values that don't mean what they say */
 } TkPipelineOptions;
 
+/* Must a migration send no row that was never sent?  That includes a row that can't be told from such a one. */
+static inline bool
+tk_holds_old_rows(const TkPipelineOptions *options)
+{
+	return !options->snapshot && !options->resend_history;
+}
+
 typedef enum TkTableRoute
 {
 	TK_ROUTE_CHANGES,			/* the table's changes are sent as records */

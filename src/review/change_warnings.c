@@ -255,6 +255,8 @@ warn_by_rule(const TkSentTable *table, const Rule *rule, const TkDetail *detail,
 		warning.loses_no_rows = !has_new_key(diff);
 	warning.has_whole_hint = diff->remedy != NULL;
 	warning.traits = diff->remedy != NULL ? TK_TRAIT_SECOND_FORMAT : 0;
+	if (rule->condition == NOT_COPIED && tk_holds_old_rows(table->options))
+		warning.traits |= TK_TRAIT_CHOSEN;
 	if (diff->remedy != NULL)
 		warning.hint = diff->remedy;
 	else if (rule->hint != NULL)

@@ -155,6 +155,7 @@ warn_of_uncopied(const TkSentTable *table, const List *leaves)
 		if (tk_sends_rows_of(table, lfirst_oid(lc)) && tk_has_rows(lfirst_oid(lc)))
 			warning.members = lappend_oid(warning.members, lfirst_oid(lc));
 	}
+	warning.traits = tk_holds_old_rows(table->options) ? TK_TRAIT_CHOSEN : 0;
 	warning.reason = psprintf("the rows of table %s are not copied, because the option snapshot is \"none\"",
 							  tk_qualified_name(table->relid));
 	if (warning.members != NIL)

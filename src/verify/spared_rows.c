@@ -59,7 +59,8 @@ tk_kinds_despite_spared(const TkComparison *c)
 		return PG_UINT64_MAX;
 	if (c->lost_records)
 		return 0;
-	return KIND(COLUMN_ADDED) | KIND(LABEL_RENAMED) | (c->is_filtered ? 0 : KIND(REWRITTEN) | KIND(SKIPPED)) |
+	return KIND(COLUMN_ADDED) | KIND(LABEL_RENAMED) | KIND(FIELD_MOVED) | KIND(FIELD_REUSED) |
+		(c->is_filtered ? 0 : KIND(REWRITTEN) | KIND(SKIPPED)) |
 		(c->request->delete_stale ? TK_WARNINGS_OF_KEYS_ONLY : 0);
 }
 

@@ -43,6 +43,9 @@ PG_FUNCTION_INFO_V1(tk_is_healing);
 /* The option resend_history limits the repairs after these kinds. */
 #define KINDS_OF_MIGRATIONS (KIND(COLUMN_ADDED) | KIND(REWRITTEN) | KIND(LABEL_RENAMED))
 
+/* With "snapshot": "none" it also limits those after these kinds. */
+#define KINDS_OF_NEW_FORMS (KIND(KEY_CHANGED) | KIND(FIELD_MOVED) | KIND(FIELD_REUSED) | KIND(REPLACED))
+
 /* From this attempt on a repair counts as stuck. */
 #define STUCK_ATTEMPT 3
 
@@ -119,11 +122,12 @@ get_kind(const TkRow *row)
 static bool
 is_limited(const Facts *facts, const TkRow *row)
 {
+	const TkPipelineOptions *options = tk_options_of(facts->d);
 	uint64		kind = get_kind(row);
 
-	if (tk_options_of(facts->d)->resend_history)
+	if (options->resend_history)
 		return false;
-	return (kind & KINDS_OF_MIGRATIONS) != 0 ||
+	return (kind & (KINDS_OF_MIGRATIONS | (tk_holds_old_rows(options) ? KINDS_OF_NEW_FORMS : 0))) != 0 ||
 		(kind == KIND(SKIPPED) && !OidIsValid(DatumGetObjectId(tk_get_value(row, "member"))));
 }
 
@@ -146,6 +150,10 @@ choose_warnings(Facts *facts, Oid relid)
 	foreach(lc, rows)
 		facts->all_kinds |= get_kind(lfirst(lc));
 	wanted = tk_verifiable_kinds() & ~find_futile_kinds(relid, facts->all_kinds);
+
+	/* A new topic has no keys that could tell which rows were sent before. */
+	if (tk_holds_old_rows(tk_options_of(facts->d)))
+		wanted &= ~KIND(RENAMED);
 	foreach(lc, rows)
 	{
 		uint64		kind = get_kind(lfirst(lc));
@@ -218,6 +226,10 @@ find_ban_on_deletes(const Facts *facts, int accepted)
 		return "stale keys stay, because another database may write to the topic";
 	if (facts->is_detaching || (facts->kinds & KIND(PARTITION_REMOVED)) != 0)
 		causes |= TK_LOSS_PARTITION & ~tk_find_deletable_losses(facts->d, entry);
+
+	/* A rewrite at a relay's source may have changed the keys, and the repair doesn't send rows under new ones. */
+	if (tk_holds_old_rows(tk_options_of(facts->d)) && (facts->kinds & ~facts->unlimited_kinds & KIND(SKIPPED)) != 0)
+		causes |= TK_LOSS_KEY;
 	causes &= ~accepted;
 	if ((causes & ~(TK_LOSS_TABLE | TK_LOSS_DROPPED | TK_LOSS_PARTITION | TK_LOSS_KEY)) != 0)
 		return "stale keys stay, because the topic may have their only copy: "
@@ -240,7 +252,7 @@ choose_sparing(const TkRepairPlan *plan, const Facts *facts)
 		return TK_SPARE_NONE;
 	if ((facts->kinds & ~TK_WARNINGS_OF_KEYS_ONLY) == 0)
 		return TK_SPARE_VALUES;
-	return (facts->kinds & KIND(SKIPPED)) != 0 ? TK_SPARE_IF_SAME_KEYS : TK_SPARE_ALL;
+	return (facts->kinds & KIND(SKIPPED)) != 0 && tk_options_of(facts->d)->snapshot ? TK_SPARE_IF_SAME_KEYS : TK_SPARE_ALL;
 }
 
 static void
