@@ -135,8 +135,11 @@ class Tables:
         tables = []
         for (pipeline, oid), (table, topic) in names.items():
             copy, is_sent = self.copies[oid], (pipeline, oid) in self.sent
+            snapshot = snapshots.get((pipeline, oid))
+            if copy.state == "not_copied" and snapshot == "done":  # The snapshot of an empty copy ends at once.
+                snapshot = None
             tables.append({"pipeline": pipeline, "table": table, "sent": is_sent, "topic": topic,
-                           "snapshot": snapshots.get((pipeline, oid)), "state": copy.state,
+                           "snapshot": snapshot, "state": copy.state,
                            "reason": None if copy.state == "streaming" else copy.reason,
                            "remedy": to_json(state_remedies.OF_COPY[copy.state](copy)),
                            "warnings": kinds[pipeline, oid]})

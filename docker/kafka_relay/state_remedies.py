@@ -13,7 +13,7 @@ from .steps import Step, run, run_sql
 LIST_STEPS = """
 SELECT text, words, statement, setting FROM (SELECT %s::text, %s::name) given (cause, name), kafka.list_steps(cause,
     given.name, (SELECT sticky_position FROM kafka.pipeline_state JOIN kafka.pipeline p USING (pipeline_id)
-        WHERE p.name = given.name), (SELECT role FROM kafka.relay))"""
+        WHERE p.name = given.name), (SELECT role FROM kafka.relay WHERE NOT options ? 'publication'))"""
 
 
 def make_step(text: str, words: list[str] | None, statement: str | None, setting: str | None) -> Step:

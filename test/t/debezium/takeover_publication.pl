@@ -86,6 +86,21 @@ $container->health_becomes(qr/^0: healthy\n(?!.*waits)/s, 'a container with an e
 like(list_states(), qr/ u:1:paid u:1:packed u:1:shipped$/, '... and sends each change once');
 is(count_objects(), $objects, 'the source has no new object');
 
+sub await_status
+{
+	my ($pattern) = @_;
+	my $shown;
+
+	wait_until { ($shown = $container->run_script(['status'])) =~ $pattern } sub { "$pattern in: $shown" };
+	return $shown;
+}
+
+query($source, 'ALTER ROLE debezium NOREPLICATION');
+unlike(await_status(qr/Grant the right/), qr/prepare/, 'status proposes no script for a missing right');
+query($source, 'ALTER ROLE debezium REPLICATION; ALTER PUBLICATION cdc DROP TABLE orders');
+unlike(await_status(qr/does not publish it/), qr/ done /, '... and shows no snapshot of an unpublished table as done');
+query($source, 'ALTER PUBLICATION cdc ADD TABLE orders');
+
 query($source, 'CREATE TABLE notes (body text); ALTER PUBLICATION cdc ADD TABLE notes');
 like($container->run_script(['plan']), qr/updates and deletes of table public.notes fail at the source/,
 	'plan names a table whose UPDATEs the publication makes fail');
