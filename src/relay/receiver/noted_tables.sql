@@ -195,9 +195,9 @@ COMMENT ON FUNCTION kafka.relay_offer_present_columns(jsonb) IS 'internal: lets 
 
 -- Gives the copies their noted names and columns again, when the stream begins.  The heirs' options follow the names, and
 -- a later column stays if an heir hides or names it.  No record has had the present names yet, so these commands must
--- leave no warning, no former field and no vacated name.
+-- leave no warning, also not in the log, no former field and no vacated name.
 CREATE FUNCTION kafka.relay_restore_noted() RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET log_min_messages = error AS $$
 DECLARE
 	former_fields tid[] := ARRAY(SELECT ctid FROM kafka.former_field);
 	warnings text[] := ARRAY(SELECT (pipeline_id, "table"::oid, kind)::text FROM kafka.warning);

@@ -155,6 +155,7 @@ like(list_records('lost', $_->[0]), qr/paid.*\n.*shipped/, "$_->[0]: its topic h
   foreach @histories;
 unlike(list_records('lost', $_), qr/unavailable/, "$_: each UPDATE has its large value") foreach qw(adding dropping renaming);
 is(list_warnings('lost'), list_warnings('kept'), 'both relays have the same warnings');
+is(logged($relays{lost}, qr/moving_on has become/), 0, 'the log tells of no rename that the source has not made');
 is(list_topics('lost'),   list_topics('kept'),   'both relays have written the same topics');
 is(list_records('lost', 'growing') =~ s/^c \S+ |"//gmr, "{id:1}\n{id:2}\n{id:3}",
 	'a mask for a new column holds under its earlier name too');
