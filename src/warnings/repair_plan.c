@@ -44,7 +44,7 @@ PG_FUNCTION_INFO_V1(tk_is_healing);
 #define KINDS_OF_MIGRATIONS (KIND(COLUMN_ADDED) | KIND(REWRITTEN) | KIND(LABEL_RENAMED))
 
 /* With "snapshot": "none" it also limits those after these kinds. */
-#define KINDS_OF_NEW_FORMS (KIND(KEY_CHANGED) | KIND(FIELD_MOVED) | KIND(FIELD_REUSED) | KIND(REPLACED))
+#define KINDS_OF_NEW_FORMS (TK_WARNINGS_OF_NEW_KEYS | KIND(FIELD_MOVED) | KIND(FIELD_REUSED) | KIND(REPLACED))
 
 /* From this attempt on a repair counts as stuck. */
 #define STUCK_ATTEMPT 3

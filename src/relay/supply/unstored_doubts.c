@@ -23,6 +23,7 @@
 #include "relay/supply/unstored_doubts.h"
 #include "relay/watch.h"
 #include "verify/silent.h"
+#include "warnings/warnings.h"
 
 #define GROUP_MAX 32
 
@@ -95,6 +96,25 @@ probe_source(TkRead *read)
 }
 
 /*
+ * If the stream has had all inserts, a row that the topic lacks is an old one.  Returns true if the pipeline holds such
+ * rows back, and so has got a warning that limits its repair.
+ */
+static bool
+warn_of_known_rows(const TkSentTable *table, const TkDoubt *doubt)
+{
+	TkWarning	warning = {.kind = TK_WARNING_SKIPPED,.table = table->relid,.loses_no_rows = true};
+
+	if (strcmp(doubt->kind, "only_inserts") != 0 || doubt->first || doubt->lost || table->entry->outbox ||
+		!tk_holds_old_rows(table->options))
+		return false;
+	warning.members = TK_ONLY_REWRITTEN;
+	warning.reason = psprintf("the topic of table %s may lack values and deletes, because %s",
+							  tk_qualified_name(table->relid), doubt->why);
+	tk_warn(table->d, &warning);
+	return true;
+}
+
+/*
  * Warns each pipeline that sends the table.  If a snapshot is under way, a rewrite may have moved rows, or an outbox's
  * events, into the part that was read already.  So that counts as lost changes.  Their warning "skipped" outlasts any
  * snapshot, so the running one need not begin again.  is_empty: the table had no rows before, and has none now.
@@ -114,7 +134,7 @@ warn_pipelines(const TkDoubt *doubt, bool is_empty)
 		TkCopyDifference difference = Max(doubt->difference, TK_COPY_KEYS);
 		TkSupply	supply;
 
-		if (!tk_sends_rows_of(table, relid) || (is_empty && !is_outbox))
+		if (!tk_sends_rows_of(table, relid) || (is_empty && !is_outbox) || warn_of_known_rows(table, doubt))
 			continue;
 		if (tk_find_supply(table->d->pipeline_id, relid, &supply) && supply.has_begun &&
 			XLogRecPtrIsInvalid(supply.ended_at))

@@ -21,6 +21,7 @@ my %histories = (
 	column_renamed => [ 'ALTER TABLE @ RENAME day TO night', '4', '' ],
 	widened => [ 'ALTER TABLE @ ALTER id TYPE bigint', '', '' ],
 	rekeyed => [ 'ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (id, day)', '', 'key_changed' ],
+	unkeyed => [ 'ALTER TABLE @ DROP CONSTRAINT @_pkey', '', 'key_changed redefined' ],
 	renamed => [ 'ALTER TABLE @ RENAME TO @_on', '', 'renamed' ],
 	swapped => [
 		'CREATE TABLE @_new (LIKE @ INCLUDING ALL); INSERT INTO @_new SELECT id, 2 FROM @; DROP TABLE @; '
@@ -71,7 +72,7 @@ migrate("INSERT INTO $_ VALUES (4)") foreach keys %histories;
 await_repairs();
 
 migrate($histories{$_}[0] =~ s/@/$_/gr) foreach sort keys %histories;
-migrate('INSERT INTO renamed_on VALUES (5)');
+migrate('INSERT INTO renamed_on VALUES (5); ALTER TABLE unkeyed ADD PRIMARY KEY (id)');
 $histories{renamed_on} = delete $histories{renamed};
 await_repairs();
 
