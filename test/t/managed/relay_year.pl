@@ -88,6 +88,8 @@ sub hold_writers
 #   resent       the tables that have lost changes, whose repairs have no limits
 #   warned       the warnings that are true from now on
 #   refetched    the tables whose fetched rows may come twice, because Kafka doesn't tell which of them it has
+#   inherited    the tables whose rows may come again after an UPDATE that has kept a TOASTed value, because a
+#                successor can't tell whether the lost pipeline has sent that value
 #   interrupted  the tables whose fetches of TOASTed values may be repeated
 #
 
@@ -264,7 +266,7 @@ sub lost_volume
 	$holder->('COMMIT');
 	await_writes($shop->source);
 	$shop->deploy;
-	return (@interrupted, refetched => \@toasted);
+	return (@interrupted, inherited => \@toasted);
 }
 
 # Although the user vouches that nobody writes meanwhile, one row of each of these tables is updated.
@@ -363,10 +365,13 @@ sub list_wrong_rows
 
 sub limit_records
 {
-	my ($allowed, $counts) = @_;
+	my ($allowed, $counts, $journal) = @_;
+	my %keeping;
 
+	$keeping{s/ .*//r} += grep { $_->[2] } @{ $journal->{$_} } foreach keys %$journal;
 	return {
 		map({ $_ => $counts->{fetches}{$_} } @{ $allowed->{refetched} }),
+		map({ $_ => $keeping{$_} } @{ $allowed->{inherited} }),
 		map({ $_ => 1 } @{ $allowed->{mended} }),
 		map { $_ => scalar keys %{ $consumer->get_rows($_) } } @{ $allowed->{repaired} }
 	};
@@ -427,7 +432,7 @@ sub check_costs
 	is(list_wrong_changes($counts->{changes}, expect_changes($journal, $counts->{changes})), '',
 		"$name: each change comes once");
 	is(join(', ', map { list_wrong_rows($_) } @TABLES), '', "$name: each key of a topic has its table's row");
-	is(list_excess($counts->{further}, limit_records($allowed, $counts)), '', "$name: no needless record is sent");
+	is(list_excess($counts->{further}, limit_records($allowed, $counts, $journal)), '', "$name: no needless record is sent");
 	is(format_counts($counts->{revived}), 'none', "$name: no old row is sent");
 	is(list_excess($reads, $limits), '', "$name: no needless row is read");
 	is(join(', ', $shop->list_warnings), join(', ', sort keys %is_true), "$name: only the true warnings stay")
@@ -438,7 +443,7 @@ sub check_costs
 sub run_events
 {
 	my (@names) = @_;
-	my %allowed = map { $_ => [] } qw(compared repaired mended resent warned refetched interrupted);
+	my %allowed = map { $_ => [] } qw(compared repaired mended resent warned refetched inherited interrupted);
 
 	start_writers($shop->source, $rows);
 	foreach my $name (@names)
