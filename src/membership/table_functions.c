@@ -511,6 +511,12 @@ tk_hold_up_writers(List *relids, Oid role)
 	return hold_up_writers(relids, role) != NIL;
 }
 
+static bool
+table_exists(Oid relid)
+{
+	return SearchSysCacheExists1(RELOID, ObjectIdGetDatum(relid));
+}
+
 pg_noreturn static void
 refuse_given_away(const char *pipeline)
 {
@@ -643,13 +649,22 @@ arrange_tables(const TkDefinition *d, List *entries, int default_operations, int
 	}
 	if (tables == NIL)
 		return;
-	if (hold_up_writers(relids, caller) == NIL)
-		refuse_given_away(d->name);
+
+	/* Another session, or a relay, may have dropped one of the tables meanwhile. */
+	while (relids != NIL && hold_up_writers(relids, caller) == NIL)
+	{
+		List	   *left = tk_filter_oids(relids, table_exists);
+
+		if (list_length(left) == list_length(relids))
+			refuse_given_away(d->name);
+		relids = left;
+	}
 	foreach(lc, tables)
 	{
 		const Misarranged *table = (const Misarranged *) lfirst(lc);
 
-		publish_table(d, table->entry, table->wanted, set, caller);
+		if (table_exists(table->entry->relid))
+			publish_table(d, table->entry, table->wanted, set, caller);
 	}
 }
 

@@ -44,6 +44,22 @@ sub goes_on
 my $session = open_session();
 
 #
+# A table is dropped while a change of the pipeline waits for its writers
+#
+query($node, 'CREATE DATABASE dropping');
+create_server($node, database => 'dropping');
+query($node, 'CREATE TABLE stays (id int PRIMARY KEY); CREATE TABLE goes (id int PRIMARY KEY)', database => 'dropping');
+create_pipeline($node, 'dropping', database => 'dropping', tables => [qw(stays goes)], options => { operations => 'insert' });
+my ($dropper, $changer) = map { $node->background_psql('dropping', on_error_stop => 0) } 1 .. 2;
+$dropper->query_safe('SET client_min_messages = error; BEGIN; INSERT INTO goes VALUES (1)');
+$changer->query_until(qr/begun/, qq(\\echo begun\nSELECT kafka.alter_pipeline('dropping', '{"operations": null}');\n));
+wait_until { query($node, q(SELECT count(*) FROM pg_locks WHERE NOT granted)) } 'the change to wait';
+$dropper->query_safe('DROP TABLE goes; COMMIT');
+is($changer->query(q(SELECT options ? 'operations' FROM kafka.pipeline)) =~ s/^\s+//r, 'f', 'the change goes on without it');
+$_->quit foreach $dropper, $changer;
+query($node, q(CALL kafka.drop_pipeline('dropping')), database => 'dropping');
+
+#
 # A table that comes back
 #
 query($node, q(SELECT kafka.remove_table('opened', 'gone')));
