@@ -72,6 +72,7 @@ migrate("INSERT INTO $_ VALUES (4)") foreach keys %histories;
 await_repairs();
 
 migrate($histories{$_}[0] =~ s/@/$_/gr) foreach sort keys %histories;
+catch_up($relay);
 migrate('INSERT INTO renamed_on VALUES (5); ALTER TABLE unkeyed ADD PRIMARY KEY (id)');
 $histories{renamed_on} = delete $histories{renamed};
 await_repairs();

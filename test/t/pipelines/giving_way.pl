@@ -231,7 +231,7 @@ run(q{CALL kafka.drop_pipeline('gw_paused')});
 #
 # Tables leave their topics during an outage. That doesn't end giving way.
 #
-my @swapped = qw(at_once in_steps emptied afterwards);
+my @swapped = qw(dropped_after at_once in_steps emptied afterwards);
 my @keeping = qw(renamed archived);
 
 # Returns the statements that make a filled successor. It lacks a row of the table, and has another one.
@@ -254,12 +254,13 @@ wait_for_state($node, 'gw_left', 'retrying');
 change_rows($_) foreach 'removed', map { "m.$_" } @swapped, @keeping, qw(dropped dropped_later);
 run('BEGIN;' . copy_table('at_once') . 'DROP TABLE m.at_once;' . take_name('at_once') . 'COMMIT');
 run($_) foreach copy_table('in_steps'), 'DROP TABLE m.in_steps', take_name('in_steps');
-run($_) foreach map { copy_table($_), "BEGIN; ALTER TABLE m.$_ RENAME TO ${_}_old;" . take_name($_) . 'COMMIT' } @keeping;
-run($_) foreach 'DROP TABLE m.renamed_old', 'DELETE FROM m.emptied', 'DROP TABLE m.emptied', 'DROP TABLE m.dropped';
+run($_) foreach map { copy_table($_), "BEGIN; ALTER TABLE m.$_ RENAME TO ${_}_old;" . take_name($_) . 'COMMIT' } @keeping,
+  'dropped_after';
+run($_) foreach 'DROP TABLE m.dropped_after_old', 'DELETE FROM m.emptied', 'DROP TABLE m.emptied', 'DROP TABLE m.dropped';
 run($_) foreach 'CREATE TABLE m.scratch (id int PRIMARY KEY)', 'INSERT INTO m.scratch VALUES (1)', 'DROP TABLE m.scratch';
 run($_) foreach 'INSERT INTO m.parts VALUES (11, 0), (12, 0), (13, 0)', 'DROP TABLE m.part_1',
   'ALTER TABLE m.parts DETACH PARTITION m.part_2', 'UPDATE m.parts SET n = 1', q{SELECT kafka.remove_table('gw_left', 'removed')};
-change_rows("m.$_") foreach qw(at_once in_steps), @keeping;
+change_rows("m.$_") foreach qw(at_once in_steps dropped_after), @keeping;
 
 my $changes_end = run('SELECT pg_current_wal_lsn()');
 wait_until {
@@ -280,7 +281,7 @@ wait_until { run(qq{SELECT count(*) FROM kafka.warnings WHERE "table" IN ($names
 settle($node, 'gw_left');
 is(topic_rows("gw_left.m.$_"), table_rows($node, "m.$_"), "swapped $_: the topic equals the table") foreach @swapped;
 
-# The old table has outlived the swap, or was a partition. So stale keys stay until the user decides.
+# The old table still exists, or was a partition. So stale keys stay until the user decides.
 foreach my $name (@keeping, 'parts')
 {
 	wait_until { run(qq{SELECT auto_repair FROM kafka.warnings WHERE "table" = 'm.$name'::regclass AND kind = 'skipped'}) =~ /keys stay/ }
