@@ -145,9 +145,10 @@ class Comparison:
         after |= {name: value for name, value in found.event.after.items() if name not in names}
         order = {name: after[name] for name in expected.event.after if name in after} | after
         unavailable = [name for name in found.event.unavailable if name not in names]
-        before = found.event.before and found.event.before | {
-            name: value for name, value in (expected.event.before or {}).items()
-            if name in names and found.event.before.get(name) is None}
+        before = found.event.before
+        if before and expected.event.before:
+            given = {name: value for name, value in before.items() if value is not None or name not in names}
+            before = {name: value for name, value in expected.event.before.items() if name in names | given.keys()} | given
         return replace(found, event=replace(found.event, before=before, after=order, unavailable=unavailable))
 
     def identify(self, change, other):
