@@ -148,7 +148,8 @@ class Comparison:
         before = found.event.before
         if before and expected.event.before:
             given = {name: value for name, value in before.items() if value is not None or name not in names}
-            before = {name: value for name, value in expected.event.before.items() if name in names | given.keys()} | given
+            known = names | given.keys()
+            before = {name: value for name, value in expected.event.before.items() if name in known} | given
         return replace(found, event=replace(found.event, before=before, after=order, unavailable=unavailable))
 
     def identify(self, change, other):

@@ -117,7 +117,7 @@ def damage_records(scenarios):
     """Tries each damage on each scenario that it fits, with all warnings. Returns for each whether it was found."""
     results = {}
     for sound in (each.comparison for each in scenarios if each.comparison and not each.failures):
-        if sound.counts["with withheld values"]:  # Its pairs have copies of the relay's changes, which put() can't find.
+        if sound.counts["with withheld values"]:  # Its pairs have copies of changes, which put() can't find.
             continue
         given = {"theirs": sound.theirs, "ours": sound.ours, "publishing": sound.publishing,
                  "warned": {"skipped", "truncated"}}
