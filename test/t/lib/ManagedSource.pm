@@ -17,7 +17,7 @@ use TransactionalKafka;
 our @EXPORT = qw(new_source new_hosted_source new_relay address_of create_relay catch_up relay_becomes has_copies
   list_leftovers list_changes fold_topic try_sql open_session run_hint stop_applying migrate_unreported prepare_source
   run_script_hint stores_rows store_argument repeat_unstored count_scanned lose_relay await_files await_notes read_notes
-  create_storing_relay withhold_values read_no_values rewrite_unexplained);
+  create_storing_relay withhold_values read_no_values rewrite_unexplained run_in_schemas);
 
 my $json = JSON::XS->new->canonical->allow_nonref;
 
@@ -333,6 +333,15 @@ SELECT name FROM (
 	SELECT pubname FROM pg_publication UNION ALL SELECT evtname FROM pg_event_trigger) o (name)
 WHERE name ~ 'relay' ORDER BY 1
 SQL
+}
+
+# Runs one transaction in each schema: on the relay for the schema "direct", and otherwise at the source.
+sub run_in_schemas
+{
+	my ($relay, $source, $sql, @schemas) = @_;
+
+	query($_ eq 'direct' ? $relay : $source, "BEGIN; SET LOCAL search_path = $_; $sql; COMMIT") foreach @schemas;
+	return;
 }
 
 # Returns a line for each record of a topic, without what names its server.

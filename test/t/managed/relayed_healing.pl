@@ -17,13 +17,7 @@ my @parted = qw(emptied thinned detached);
 # The relay stores the tables of the schema "stored". Those of "direct" are its own.
 my @schemas = qw(direct stored unstored);
 
-sub migrate
-{
-	my ($sql) = @_;
-
-	query($_ eq 'direct' ? $relay : $source, "BEGIN; SET LOCAL search_path = $_; $sql; COMMIT") foreach @schemas;
-	return;
-}
+sub migrate { return run_in_schemas($relay, $source, $_[0], @schemas); }
 
 sub await_repairs
 {

@@ -19,13 +19,7 @@ my @tables = qw(added computed rewritten widened labelled rekeyed gapped parts u
 # The relay stores the tables of the schema "stored". Those of "direct" are its own.
 my @schemas = qw(direct stored unstored);
 
-sub migrate
-{
-	my ($sql) = @_;
-
-	query($_ eq 'direct' ? $relay : $source, "BEGIN; SET LOCAL search_path = $_; $sql; COMMIT") foreach @schemas;
-	return;
-}
+sub migrate { return run_in_schemas($relay, $source, $_[0], @schemas); }
 
 # Each topic has the rows 1 to 3 of 20. history_none has never had the others, and history_cut has lost their records.
 my @pipelines = ('history_cut', is_check_all() ? 'history_none' : ());

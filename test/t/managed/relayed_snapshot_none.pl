@@ -32,13 +32,7 @@ my %histories = (
 		  . 'ALTER TABLE @ ATTACH PARTITION @_2 DEFAULT', '', 'rows_missing'
 	]);
 
-sub migrate
-{
-	my ($sql) = @_;
-
-	query($_ eq 'direct' ? $relay : $source, "BEGIN; SET LOCAL search_path = $_; $sql; COMMIT") foreach @schemas;
-	return;
-}
+sub migrate { return run_in_schemas($relay, $source, $_[0], @schemas); }
 
 sub await_repairs
 {

@@ -20,7 +20,7 @@ sub migrate
 {
 	my ($sql, @where) = @_;
 
-	query($_ eq 'direct' ? $relay : $source, "BEGIN; SET LOCAL search_path = $_; $sql; COMMIT") foreach @where;
+	run_in_schemas($relay, $source, $sql, @where);
 	return catch_up($relay);
 }
 
