@@ -69,7 +69,7 @@ typedef enum TkKeyLoss
 	TK_LOSS_UNLOGGED = 16,		/* it counts as TK_LOSS_TABLE once the server has restarted */
 	TK_LOSS_KEY = 32,			/* rows have got other keys or Kafka partitions */
 	TK_LOSS_DROPPED = 64,		/* the table has taken the name of a dropped one */
-	TK_LOSS_PREDECESSOR = 128	/* ... of another one; it counts as TK_LOSS_TABLE until that is dropped */
+	TK_LOSS_PREDECESSOR = 128	/* a swap; counts as TK_LOSS_TABLE until the old table is dropped */
 } TkKeyLoss;
 
 /* How the subject is named under which a schema is registered */
@@ -176,7 +176,7 @@ typedef struct TkPipelineOptions
 	List	   *misreadings;	/* of TkMisreading: values that don't mean what they say */
 } TkPipelineOptions;
 
-/* Must a migration send no row that was never sent?  That includes a row that can't be told from such a one. */
+/* Does the pipeline hold back, after a migration, each row that it may never have sent? */
 static inline bool
 tk_holds_old_rows(const TkPipelineOptions *options)
 {

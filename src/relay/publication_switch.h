@@ -13,7 +13,7 @@
 /* Raises an error unless the user's publications have all changes that the relay has yet to pass on. */
 extern void tk_check_publication_switch(TkSource *source, const TkRelay *relay);
 
-/* The same, and then tells the copies that their stream has no gap.  The caller commits that with the option. */
+/* Makes that check, and gives the copies their new memberships.  The caller commits them together with the option. */
 extern void tk_switch_publications(TkSource *source, const TkRelay *relay);
 
 /* Removes the objects that such a relay still has at its source.  Returns false if it must wait for its notes. */

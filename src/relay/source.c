@@ -155,10 +155,9 @@ tk_propose_dropping_objects(const TkRelay *relay)
 char *
 tk_propose_removal(const TkRelay *relay)
 {
-	const char *drop_slot = tk_fill_in_prefix(relay, DROP_SLOT ";");
+	char	   *drop_slot = tk_fill_in_prefix(relay, DROP_SLOT ";");
 
-	return relay->publications != NULL ? pstrdup(drop_slot) :
-		psprintf("%s %s", drop_slot, tk_propose_dropping_objects(relay));
+	return relay->publications != NULL ? drop_slot : psprintf("%s %s", drop_slot, tk_propose_dropping_objects(relay));
 }
 
 char *

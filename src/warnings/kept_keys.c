@@ -61,7 +61,7 @@ typedef struct Share
 	const TkDefinition *d;
 	const char *topic;
 	const char *tag;
-	Oid			table;			/* that has these keys now, if it is known */
+	Oid			table;			/* the table that has these keys now; Invalid: unknown */
 } Share;
 
 #define SHARE(pipeline, of_topic, of_tag) ((Share) {.d = (pipeline), .topic = (of_topic), .tag = (of_tag)})
@@ -113,7 +113,7 @@ get_table(const TkRow *event)
 	return tk_is_null(event, "table") ? InvalidOid : DatumGetObjectId(tk_get_value(event, "table"));
 }
 
-/* Does the event of a swap still protect keys?  It doesn't once the old table is gone, or has the topic again. */
+/* Does the event of a swap still protect keys?  Not once the old table is gone, or has the topic again. */
 static bool
 has_predecessors_keys(const TkRow *event, Oid present)
 {
@@ -176,13 +176,19 @@ tk_keep_keys_of_warning(const TkDefinition *d, const TkWarning *warning)
 				 warning->kind == TK_WARNING_UNLOGGED ? TK_LOSS_UNLOGGED : TK_LOSS_HISTORY);
 }
 
+/* counts_as_dropped: the event protects no more than if the predecessor were dropped already. */
+static void
+store_swap(Share share, Oid predecessor, bool counts_as_dropped)
+{
+	bool		lives = !counts_as_dropped && SearchSysCacheExists1(RELOID, ObjectIdGetDatum(predecessor));
+
+	store_event(share, lives ? TK_LOSS_PREDECESSOR : TK_LOSS_DROPPED, predecessor, GetXLogInsertRecPtr());
+}
+
 void
 tk_keep_keys_of_predecessor(const TkDefinition *d, Oid table, Oid predecessor)
 {
-	bool		lives = SearchSysCacheExists1(RELOID, ObjectIdGetDatum(predecessor));
-
-	store_event(find_share(d, table, NULL), lives ? TK_LOSS_PREDECESSOR : TK_LOSS_DROPPED, predecessor,
-				GetXLogInsertRecPtr());
+	store_swap(find_share(d, table, NULL), predecessor, false);
 }
 
 bool
@@ -219,7 +225,7 @@ tk_store_departure(const TkDefinition *d, Oid table, XLogRecPtr sent_at)
 static bool
 is_of_other(const TkRow *row, Oid table)
 {
-	return DatumGetObjectId(tk_get_value(row, "table")) != table;
+	return get_table(row) != table;
 }
 
 /* Returns what it means for the keys if this table takes the tags in these rows of kafka.written_tag. */
@@ -278,7 +284,7 @@ tk_keep_keys_of_former_topics(const TkDefinition *d, const List *tables)
 			tk_keep_keys_of_absent(d, topic, NULL, TK_LOSS_HISTORY);
 		foreach(lc, writers)
 		{
-			if (list_member_oid(tables, DatumGetObjectId(tk_get_value(lfirst(lc), "table"))))
+			if (list_member_oid(tables, get_table(lfirst(lc))))
 				tk_keep_keys_of_absent(d, topic, tk_get_text(lfirst(lc), "tag"), TK_LOSS_HISTORY);
 		}
 	}
@@ -327,11 +333,8 @@ tk_store_written_tag(const TkDefinition *d, const char *topic, const char *tag, 
 
 	foreach(lc, rows)
 	{
-		Oid			former = get_table(lfirst(lc));
-		bool		lives = !is_late && SearchSysCacheExists1(RELOID, ObjectIdGetDatum(former));
-
-		if (former != table)
-			store_event(SHARE(d, topic, tag), lives ? TK_LOSS_PREDECESSOR : TK_LOSS_DROPPED, former, GetXLogInsertRecPtr());
+		if (is_of_other(lfirst(lc), table))
+			store_swap(SHARE(d, topic, tag), get_table(lfirst(lc)), is_late);
 	}
 	if (!is_late)
 		give_tags(rows, table);
@@ -414,7 +417,7 @@ static bool
 may_empty_topic(const TkDefinition *d, const TkRow *event)
 {
 	Share		share = SHARE(d, tk_get_text(event, "topic"), NULL);
-	Oid			table = DatumGetObjectId(tk_get_value(event, "table"));
+	Oid			table = get_table(event);
 	int			allowed = tk_find_deletable_losses(d, OidIsValid(table) ? tk_load_table_entry(d, table) : NULL);
 
 	return (find_causes(share) & ~LOSSES_OF_SCRATCH & ~allowed) == 0 &&

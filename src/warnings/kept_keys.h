@@ -19,12 +19,13 @@
 extern void tk_keep_keys_of_warning(const TkDefinition *d, const TkWarning *warning);
 extern void tk_keep_keys(const TkDefinition *d, Oid table, TkKeyLoss cause);
 
-/*
- * The table has just got the topic of another one.  The second function tells whether such a table's keys must still
- * stay.  After the third they stay even if that table is dropped.
- */
+/* "table" has just got the topic of "predecessor", which may be dropped already. */
 extern void tk_keep_keys_of_predecessor(const TkDefinition *d, Oid table, Oid predecessor);
+
+/* Does the table's topic have keys of a predecessor that must still stay? */
 extern bool tk_has_predecessors_keys(const TkDefinition *d, Oid table);
+
+/* Makes the predecessor's keys stay even after the predecessor is dropped. */
 extern void tk_make_predecessor_archive(const TkDefinition *d, Oid predecessor);
 
 /*

@@ -43,7 +43,7 @@ PG_FUNCTION_INFO_V1(tk_is_healing);
 /* The option resend_history limits the repairs after these kinds. */
 #define KINDS_OF_MIGRATIONS (KIND(COLUMN_ADDED) | KIND(REWRITTEN) | KIND(LABEL_RENAMED))
 
-/* With "snapshot": "none" it also limits those after these kinds. */
+/* With "snapshot": "none", resend_history also limits the repairs after these kinds. */
 #define KINDS_OF_NEW_FORMS (TK_WARNINGS_OF_NEW_KEYS | KIND(FIELD_MOVED) | KIND(FIELD_REUSED) | KIND(REPLACED))
 
 /* From this attempt on a repair counts as stuck. */

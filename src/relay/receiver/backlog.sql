@@ -17,7 +17,7 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION kafka.relay_is_backlog() IS 'internal: whether the stream is in the backlog of an adopted slot';
 
--- Has the first description of this table's copy all that the present transaction of the backlog does?
+-- Is the first description of this table's copy younger than the backlog's present transaction?
 CREATE FUNCTION kafka.relay_is_ahead(id oid) RETURNS boolean
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
 	SELECT kafka.relay_is_backlog() AND EXISTS (

@@ -66,8 +66,7 @@ COMMENT ON FUNCTION kafka.relay_fill_noted(jsonb, jsonb) IS 'internal: a noted d
 --
 -- A table that the notes lack gets no copy yet if a noted table has its name or is its ancestor.  Its options are that
 -- table's, and it comes by the stream or the survey.  A table that has handed its name on, as in a swap, keeps that name
--- for now.  The notes of 2.0 have no descriptions, so with them all copies
--- come from the present catalog.
+-- for now.  The notes of 2.0 have no descriptions, so with them all copies come from the present catalog.
 CREATE FUNCTION kafka.relay_recall_tables(notes jsonb, facts jsonb, has_other_patterns boolean) RETURNS SETOF jsonb
 LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp SET enable_nestloop = off SET jit = off AS $$
 	WITH RECURSIVE noted AS MATERIALIZED (
